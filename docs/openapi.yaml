@@ -840,6 +840,18 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupPolicy"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/space:
+    get:
+      operationId: listBackupSpace
+      tags: [guest]
+      summary: Show the space in the directories of the backup policies
+      x-access: read
+      responses:
+        "200":
+          description: One entry for each directory. Its figures are at most a minute old, unless it has a problem.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupSpace"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/backup/status:
     get:
       operationId: listBackupStatus

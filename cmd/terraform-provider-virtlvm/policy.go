@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -16,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/config/parse"
 )
 
 // policy is virtlvm_backup_policy.
@@ -37,6 +39,7 @@ type policy struct {
 	KeepWeekly    types.Int64  `tfsdk:"keep_weekly"`
 	KeepMonthly   types.Int64  `tfsdk:"keep_monthly"`
 	KeepYearly    types.Int64  `tfsdk:"keep_yearly"`
+	KeepDeleted   types.String `tfsdk:"keep_deleted"`
 	Parallel      types.Int64  `tfsdk:"parallel"`
 	Bandwidth     types.Int64  `tfsdk:"bandwidth"`
 	Compress      types.Bool   `tfsdk:"compress"`
@@ -81,6 +84,10 @@ func (policies) schema() schema.Schema {
 		},
 		"unencrypted":    schema.BoolAttribute{Optional: true, Description: "Allows a new remote that is neither a path nor of type crypt."},
 		"copy_bandwidth": schema.Int64Attribute{Optional: true, Validators: between(1, most), Description: "MiB/s for each upload."},
+		"keep_deleted": schema.StringAttribute{
+			Optional: true, Validators: checked(checkAge),
+			Description: "The time for which it keeps its backups of a deleted guest, such as `90d`. By default, they stay.",
+		},
 		"chain_days": schema.Int64Attribute{
 			Optional: true, Validators: between(1, 3650), Description: "The age at which a remote chain ends.",
 		},
@@ -99,6 +106,17 @@ func checkEvent(event string) error {
 	return nil
 }
 
+func checkAge(text string) error {
+	_, err := parse.Age(text)
+	return err
+}
+
+// keepDeleted returns that setting in seconds, or 0 if it has none.
+func (m policy) keepDeleted() int64 {
+	age, _ := parse.Age(m.KeepDeleted.ValueString()) //nolint:errcheck // checkAge has refused anything but a null or unknown value
+	return int64(age / time.Second)
+}
+
 func (m policy) args() api.BackupPolicySetArgs {
 	a := api.BackupPolicySetArgs{
 		Name: m.Name.ValueString(), Dir: m.Dir.ValueString(), Guests: elements[string](m.Guests), Tags: elements[string](m.Tags),
@@ -112,9 +130,21 @@ func (m policy) args() api.BackupPolicySetArgs {
 	if m.Guests.IsNull() && m.Tags.IsNull() {
 		a.Guests = []string{"*"}
 	}
+	if !m.KeepDeleted.IsNull() { // release 0.6.0 refuses the argument
+		a.KeepDeleted = new(m.keepDeleted())
+	}
 	if !m.CopyTo.IsNull() {
 		a.Unencrypted = m.Unencrypted.ValueBool()
 		a.CopyBandwidth, a.ChainDays = new(m.CopyBandwidth.ValueInt64()), new(cmp.Or(intOf(m.ChainDays), api.DefaultChainDays))
+	}
+	return a
+}
+
+// argsAfter is args for a policy that exists.
+func (m policy) argsAfter(prior policy) api.BackupPolicySetArgs {
+	a := m.args()
+	if !prior.KeepDeleted.IsNull() {
+		a.KeepDeleted = new(m.keepDeleted())
 	}
 	return a
 }
@@ -207,7 +237,7 @@ func (m policy) matches(present policy) bool {
 }
 
 func (k policies) update(ctx context.Context, c *cluster, reached *policy, next policy) error {
-	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.args()); err != nil {
+	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.argsAfter(*reached)); err != nil {
 		return err
 	}
 	p, err := k.find(ctx, c, next.ID)
@@ -251,6 +281,9 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	}
 	if !m.Compress.IsNull() {
 		m.Compress = types.BoolValue(p.Compress)
+	}
+	if m.keepDeleted() != p.KeepDeleted { // otherwise the configuration's spelling stays
+		m.KeepDeleted = text(m.KeepDeleted, api.FormatKeepDeleted(p))
 	}
 	count := func(n int) types.Int64 { return types.Int64Value(int64(n)) }
 	m.Name, m.TimeZone = types.StringValue(p.Name), types.StringValue(p.TimeZone)

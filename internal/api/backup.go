@@ -70,6 +70,10 @@ type Backup struct {
 	// RetiredSize is the number of bytes in the images of pruned backups that it still depends on.
 	RetiredSize int64  `json:"retired_size,omitempty"`
 	Dir         string `json:"dir,omitempty"` // the backup directory, in a listing of directories
+	// GuestDeleted is when its guest was deleted. It is absent for a guest that is only missing.
+	GuestDeleted time.Time `json:"guest_deleted,omitzero"`
+	// Expires is when its policy stops keeping it because of that. In a remote, it stays until its whole chain has expired.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // Reasons of an OmittedDisk.
@@ -135,6 +139,8 @@ type BackupListArgs struct {
 // BackupList is the result of backup.list.
 type BackupList struct {
 	Backups []Backup `json:"backups"` // by guest, oldest first
+	// Directories has the space of each directory with any of them.
+	Directories []DirectorySpace `json:"directories,omitempty"`
 }
 
 // BackupVerifyArgs compares the files of backups with their checksums.
@@ -242,13 +248,18 @@ type BackupPruneResult struct {
 	Notes   []string `json:"notes,omitempty"` // why more backups were kept than requested
 }
 
-// BackupDeleteArgs removes one backup. Data that later backups need is merged into them.
+// BackupDeleteArgs removes one backup of a guest, or all, or the expired ones. Data that later backups need is merged into them.
 type BackupDeleteArgs struct {
 	Guest  string `json:"guest"`
-	Dir    string `json:"dir,omitempty"` // absolute path; by default the only known directory with that backup
-	Backup string `json:"backup"`        // ID
+	Dir    string `json:"dir,omitempty"`    // absolute path; by default the only known directory with that backup
+	Backup string `json:"backup,omitempty"` // ID
 	// Dependents also removes the increments that are based on it.
 	Dependents bool `json:"dependents,omitempty"`
+	// All removes all backups of the guest in the directory, or all its chains in the remote that belong to this cluster.
+	All bool `json:"all,omitempty"`
+	// Expired removes those that the policies no longer keep of a deleted guest. It needs the UUID, and the directory or the remote.
+	Expired bool `json:"expired,omitempty"`
+	FromRemote
 }
 
 // TestGuestPrefix begins the name of the temporary guest of backup.test.

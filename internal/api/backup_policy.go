@@ -41,6 +41,8 @@ type BackupPolicy struct {
 	Bandwidth int64     `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	Created   time.Time `json:"created,omitzero"`    // it prunes no earlier backup
 	Compress  bool      `json:"compress,omitempty"`
+	// KeepDeleted is the time in seconds for which it keeps its backups of a deleted guest. Without one, they stay.
+	KeepDeleted int64 `json:"keep_deleted,omitempty"`
 	PolicyCopy
 	// Resume is set while a policy is suspended after cluster.restore.
 	Resume *Schedules `json:"resume,omitempty"`
@@ -107,6 +109,7 @@ type BackupPolicySetArgs struct {
 	Unencrypted   bool      `json:"unencrypted,omitempty"`    // allow a copy_to that is neither a path nor encrypted
 	Resume        bool      `json:"resume,omitempty"`         // give a restored policy its schedules back
 	Compress      *bool     `json:"compress,omitempty"`       // for a new policy, true by default if all hosts support it
+	KeepDeleted   *int64    `json:"keep_deleted,omitempty"`   // seconds, at least a day; 0, the default, is unlimited
 }
 
 // BackupPolicyRunArgs makes a policy due at once. The command ends when that is stored. It requires root.

@@ -9,7 +9,8 @@ const RouteSnapshots = "/v1/snapshots" // GET ?guest=NAME -> []GuestSnapshot
 const (
 	KindSnapshotCreate   = "snapshot.create"   // SnapshotCreateArgs -> GuestSnapshotResult
 	KindSnapshotRevert   = "snapshot.revert"   // GuestSnapshotArgs -> GuestSnapshotResult
-	KindSnapshotDelete   = "snapshot.delete"   // GuestSnapshotArgs -> GuestSnapshotResult
+	KindSnapshotDelete   = "snapshot.delete"   // SnapshotDeleteArgs -> GuestSnapshotResult
+	KindSnapshotPrune    = "snapshot.prune"    // SnapshotPruneArgs -> SnapshotPruneResult
 	KindSnapshotRepair   = "snapshot.repair"   // SnapshotRepairArgs -> GuestSnapshotResult
 	KindSnapshotRollback = "snapshot.rollback" // RollbackArgs -> GuestSnapshotResult
 )
@@ -19,12 +20,36 @@ type SnapshotCreateArgs struct {
 	Guest       string `json:"guest"`
 	Name        string `json:"name,omitempty"` // by default the time in UTC
 	Description string `json:"description,omitempty"`
+	ExpiresIn   int64  `json:"expires_in,omitempty"` // seconds after which it is deleted; by default it stays
 }
 
 // GuestSnapshotArgs selects a snapshot of a guest.
 type GuestSnapshotArgs struct {
 	Guest string `json:"guest"`
-	Name  string `json:"name,omitempty"` // required to delete; a revert defaults to the current snapshot
+	Name  string `json:"name,omitempty"` // by default the current snapshot
+}
+
+// SnapshotDeleteArgs deletes a snapshot of a guest.
+type SnapshotDeleteArgs struct {
+	Guest string `json:"guest"`
+	Name  string `json:"name,omitempty"` // required
+	// Created, if set, refuses a snapshot with that name from another time.
+	Created time.Time `json:"created,omitzero"`
+	// Expired refuses a snapshot that has not expired, or that contains a disk which the guest no longer has.
+	Expired bool `json:"expired,omitempty"`
+}
+
+// SnapshotPruneArgs deletes the old snapshots of a guest. One stays, with a warning, if it expires later, or contains a disk which the
+// guest no longer has.
+type SnapshotPruneArgs struct {
+	Guest     string `json:"guest"`
+	OlderThan int64  `json:"older_than"` // seconds
+}
+
+// SnapshotPruneResult is the result of snapshot.prune.
+type SnapshotPruneResult struct {
+	Guest   string   `json:"guest"`
+	Deleted []string `json:"deleted"` // names, oldest first
 }
 
 // RollbackArgs reverts a guest as snapshot.revert does. It can also stop the guest, keep its present state, and start it.
@@ -62,6 +87,9 @@ type GuestSnapshot struct {
 	Problem     string         `json:"problem,omitempty"` // damage, or an unfinished command
 	// A delegate has created it, so operators may delete it as long as the guest has all its disks.
 	Delegated bool `json:"delegated,omitempty"`
+	// Expires is when it is deleted. It is absent if the snapshot stays.
+	Expires time.Time `json:"expires,omitzero"`
+	UUID    string    `json:"uuid,omitempty"` // of the guest
 }
 
 // SnapshotDisk is the frozen layer of one disk.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // FormatRetention says which backups the rules keep, such as "daily 7, weekly 4", or "all" without any.
@@ -18,4 +19,12 @@ func FormatRetention(r Retention) string {
 		}
 	}
 	return cmp.Or(strings.Join(rules, ", "), "all")
+}
+
+// FormatKeepDeleted says for how long a policy keeps the backups of a deleted guest, such as "90d". It is empty if they stay.
+func FormatKeepDeleted(p BackupPolicy) string {
+	if p.KeepDeleted == 0 {
+		return ""
+	}
+	return FormatPeriod(time.Duration(p.KeepDeleted) * time.Second)
 }

@@ -19,15 +19,18 @@ func (p *program) backupListCommand() *cli.Command {
 		args:    "[GUEST]",
 		summary: "List backups",
 		text: "Lists backups, oldest first, with the results of `virtlvm backup verify` and `virtlvm backup test`. NOTE shows known " +
-			"damage, why a backup is full, and the disks that it lacks.",
+			"damage, why a backup is full, the disks that it lacks, and whether its guest was deleted.",
 		example: "virtlvm backup list vm1",
-		flags:   []cli.Flag{knownDirFlag(), remoteFlag()},
+		flags:   []cli.Flag{knownDirFlag(), remoteFlag(), boolFlag("space", "Show the space of each guest and directory instead")},
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
 			var list api.BackupList
 			selected := api.BackupListArgs{Guest: optional(args), Dir: c.String("dir"), FromRemote: fromRemote(c)}
 			if err := p.runQuietly(c, api.KindBackupList, selected, &list); err != nil {
 				return err
+			}
+			if c.Bool("space") {
+				return show(p, c, list, p.backupSpace)
 			}
 			return show(p, c, list, p.backups)
 		},
@@ -68,7 +71,7 @@ func (p *program) runQuietly(c *cli.Context, kind string, args, result any) erro
 func (p *program) backups(list api.BackupList) error {
 	return p.table("GUEST|BACKUP|CREATED??|TYPE|SIZE|VERIFIED?|BOOT TEST|POLICY?|NOTE", collect(list.Backups, func(b api.Backup) []string {
 		test := cmp.Or(b.Test, &api.BootTest{}).Result
-		size := api.FormatSize(b.Size + b.RetiredSize)
+		size := api.FormatSize(b.Used())
 		notes := strings.Join(backupNotes(b, list.Backups), "; ")
 		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, size, backupTime(b.Verified), test, b.Policy, notes}
 	}))
@@ -84,6 +87,9 @@ func backupNotes(b api.Backup, all []api.Backup) (notes []string) {
 		notes = append(notes, "unusable: "+b.Problem)
 	} else if i := slices.IndexFunc(b.Disks, isFull); i >= 0 {
 		notes = append(notes, b.Disks[i].Target+": "+b.Disks[i].Reason)
+	}
+	if !b.GuestDeleted.IsZero() {
+		notes = append(notes, deletionNote(b))
 	}
 	if b.RetiredSize > 0 {
 		notes = append(notes, "with the data of pruned backups")

@@ -50,6 +50,7 @@ func (p *program) policySetCommand() *cli.Command {
 			valueFlag("chain-days", "Begin a new chain in the remote after `NUMBER` days", strconv.Itoa(api.DefaultChainDays)),
 			boolFlag("resume", "Give the policy its schedules back after a cluster restore"),
 			valueFlag("time-zone", "`ZONE` of the schedules and rules, such as Europe/Berlin", "that of the host"),
+			valueFlag("keep-deleted", "Remove its backups of a guest whose deletion has reached `AGE`, such as 90d", unlimited),
 			valueFlag("parallel", "Run at most `NUMBER` backups at a time on each host", "2"),
 		}, retentionFlags()...)...),
 		prepare: func(c *cli.Context) error {
@@ -109,6 +110,10 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	if a.Parallel, err = optionalNumber(c, "parallel"); err != nil {
 		return err
 	}
+	a.KeepDeleted, err = keepDeletedOption(c)
+	if err != nil {
+		return err
+	}
 	return p.submit(c, api.KindBackupPolicySet, a)
 }
 
@@ -144,16 +149,22 @@ func (p *program) policyListCommand() *cli.Command {
 	return spec{
 		name:    "backup policy list",
 		summary: "List the backup policies",
-		text:    "Every host has the same policies. For their results, see `virtlvm backup status`.",
+		text: "Every host has the same policies. USED is the size of a policy's backups, and FREE the room in its directory. For " +
+			"their results, see `virtlvm backup status`.",
 		example: "virtlvm backup policy list",
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "backup policies", (*client.Client).BackupPolicies, func(all []api.BackupPolicy) error {
-				return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP|COPY TO", collect(all, func(b api.BackupPolicy) []string {
-					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, api.FormatRetention(b.Retention), b.CopyTo}
-				}))
+				return p.policies(all, spaceOfPolicies(c))
 			})
 		},
 	}.command()
+}
+
+func (p *program) policies(all []api.BackupPolicy, space map[string]policySpace) error {
+	return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP|COPY TO|USED?|FREE?", collect(all, func(b api.BackupPolicy) []string {
+		its := space[b.Name]
+		return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, api.FormatRetention(b.Retention), b.CopyTo, its.used(), its.free()}
+	}))
 }
 
 func policyGuests(b api.BackupPolicy) string {
@@ -185,12 +196,12 @@ func (p *program) policyShowCommand() *cli.Command {
 					return all[i], nil
 				}
 				return api.BackupPolicy{}, cmp.Or(err, api.NoBackupPolicy(args[0]))
-			}, p.policy)
+			}, func(b api.BackupPolicy) error { return p.policy(b, spaceOfPolicies(c)[b.Name]) })
 		},
 	}.command()
 }
 
-func (p *program) policy(b api.BackupPolicy) error {
+func (p *program) policy(b api.BackupPolicy, space policySpace) error {
 	compression := "none"
 	if b.Compress {
 		compression = "zstd"
@@ -211,6 +222,8 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"compress", compression},
 		{"time zone", b.TimeZone},
 		{"keep", api.FormatRetention(b.Retention)},
+		{"deleted", keptDeleted(b)},
+		{"space", space.String()},
 		{"parallel", strconv.Itoa(b.Parallel)},
 	} {
 		p.field(f[0], cell(f[1]))

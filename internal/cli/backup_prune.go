@@ -82,21 +82,42 @@ func (p *program) backupPruneCommand() *cli.Command {
 func (p *program) backupDeleteCommand() *cli.Command {
 	return spec{
 		name:    "backup delete",
-		args:    "GUEST BACKUP",
-		summary: "Remove one backup",
-		text:    "Data that later backups need is merged into them. A damaged backup cannot be merged, so it can be removed only with its dependents.",
+		args:    "GUEST [BACKUP]",
+		summary: "Remove one backup, or all of a guest",
+		text: "Data that later backups need is merged into them. A damaged backup cannot be merged, so it can be removed only with its " +
+			"dependents.\n\n" +
+			"--all removes the guest's backups in one directory, or its chains in one remote that belong to this cluster. If several " +
+			"guests have had the name, specify a UUID from `virtlvm backup list --space`.",
 		example: "virtlvm backup delete vm1 20260301T020000Z-5f1c9a",
-		flags:   backgroundFlags(backupDirFlag(), boolFlag("with-dependents", "Also remove the increments that are based on it"), yesFlag()),
-		prepare: optionalBackupDir,
-		run: func(c *cli.Context, args []string) error {
-			a := api.BackupDeleteArgs{Guest: args[0], Dir: c.String("dir"), Backup: args[1], Dependents: c.Bool("with-dependents")}
-			what := "backup " + a.Backup + " of guest " + a.Guest
-			if a.Dependents {
-				what += " with all increments that are based on it"
-			}
-			return p.submitLoss(c, api.KindBackupDelete, a, "backup "+a.Backup, "Delete "+what+"?")
-		},
+		flags: backgroundFlags(
+			backupDirFlag(),
+			boolFlag("with-dependents", "Also remove the increments that are based on it"),
+			boolFlag("all", "Remove all backups of the guest, in place of BACKUP"),
+			valueFlag("remote", "With --all, remove those in `REMOTE` instead", ""),
+			yesFlag(),
+		),
+		prepare: prepareDirOrRemote,
+		run:     p.deleteBackups,
 	}.command()
+}
+
+func (p *program) deleteBackups(c *cli.Context, args []string) error {
+	a := api.BackupDeleteArgs{
+		Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Dependents: c.Bool("with-dependents"), All: c.Bool("all"),
+		FromRemote: fromRemote(c),
+	}
+	if a.All == (len(args) == 2) {
+		return misuse(c, "specify either BACKUP or --all")
+	}
+	if a.All {
+		question := "Delete all backups of guest " + a.Guest + after(" in ", cmp.Or(a.Remote, a.Dir)) + "?"
+		return p.submitLoss(c, api.KindBackupDelete, a, a.Guest, question)
+	}
+	what := "backup " + a.Backup + " of guest " + a.Guest
+	if a.Dependents {
+		what += " with all increments that are based on it"
+	}
+	return p.submitLoss(c, api.KindBackupDelete, a, "backup "+a.Backup, "Delete "+what+"?")
 }
 
 func (p *program) prunePlan(plan api.CommandPlan) error {

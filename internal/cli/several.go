@@ -112,6 +112,13 @@ func parallelFlag(usage string, fallback int) cli.Flag {
 
 // severalArguments is spec.arguments for a command of forGuests. The last argument is the destination, unless an option has that.
 func (s spec) severalArguments(c *cli.Context) ([]string, error) {
+	if s.replacedBy != "" && c.IsSet(s.replacedBy) {
+		if c.IsSet(s.destination) {
+			return nil, misuse(c, "specify either --%s or --%s", s.destination, s.replacedBy)
+		}
+		s.destination = ""
+		s.trailing = ""
+	}
 	names := c.Args().Slice()
 	filter := s.filter(c)
 	fewest := 1

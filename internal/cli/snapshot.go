@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,7 +20,8 @@ func (p *program) snapshotCommand() *cli.Command {
 func (p *program) snapshotCreateCommand() *cli.Command {
 	job := guestJob{kind: api.KindSnapshotCreate, parallel: parallelCommands}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
-		return api.SnapshotCreateArgs{Guest: guest, Name: c.String("name"), Description: c.String("description")}, nil
+		expires, err := ageOption(c, "expires")
+		return api.SnapshotCreateArgs{Guest: guest, Name: c.String("name"), Description: c.String("description"), ExpiresIn: expires}, err
 	}
 	return p.forGuests(spec{
 		name:        "snapshot create",
@@ -34,6 +36,7 @@ func (p *program) snapshotCreateCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("name", "`NAME` of the snapshot", "the time in UTC"),
 			valueFlag("description", "Store `TEXT` with the snapshot", ""),
+			valueFlag("expires", "Delete the snapshot when it has reached `AGE`, such as 7d", "never"),
 		),
 		prepare: warnOfGuestAsName,
 	}, job)
@@ -61,28 +64,69 @@ func (p *program) snapshotListCommand() *cli.Command {
 		text: "Lists the snapshots, oldest first, or only SNAPSHOT. The list is read from the shared storage, so a guest need not be " +
 			"defined on any host.",
 		example: "virtlvm snapshot list web1",
-		run: func(c *cli.Context, args []string) error {
-			if slices.Contains(args, "") {
-				return misuse(c, "GUEST and SNAPSHOT must not be empty")
-			}
-			return requestList(p, c, slow, "snapshots", func(conn *client.Client, ctx context.Context) ([]api.GuestSnapshot, error) {
-				all, err := conn.Snapshots(ctx, optional(args))
-				if err != nil || len(args) < 2 {
-					return all, err
-				}
-				if all = slices.DeleteFunc(all, func(s api.GuestSnapshot) bool { return s.Name != args[1] }); len(all) == 0 {
-					err = api.Errorf(api.KindNotFound, "guest %s has no snapshot %q", args[0], args[1])
-				}
-				return all, err
-			}, func(all []api.GuestSnapshot) error { return p.snapshots(all, len(args) == 0) })
-		},
+		flags:   []cli.Flag{tagFilterFlag("List only"), valueFlag("older-than", "List only the snapshots that are older than `AGE`", "")},
+		run:     p.listSnapshots,
 	}.command()
+}
+
+func (p *program) listSnapshots(c *cli.Context, args []string) error {
+	if slices.Contains(args, "") {
+		return misuse(c, "GUEST and SNAPSHOT must not be empty")
+	}
+	isSelected, err := snapshotFilter(c)
+	if err != nil {
+		return err
+	}
+	return requestList(p, c, slow, "snapshots", func(conn *client.Client, ctx context.Context) ([]api.GuestSnapshot, error) {
+		all, err := conn.Snapshots(ctx, optional(args))
+		if err != nil {
+			return nil, err
+		}
+		if len(args) == 2 {
+			all = slices.DeleteFunc(all, func(s api.GuestSnapshot) bool { return s.Name != args[1] })
+			if len(all) == 0 {
+				return nil, api.Errorf(api.KindNotFound, "guest %s has no snapshot %q", args[0], args[1])
+			}
+		}
+		return slices.DeleteFunc(all, func(s api.GuestSnapshot) bool { return !isSelected(s) }), nil
+	}, func(all []api.GuestSnapshot) error { return p.snapshots(all, len(args) == 0) })
+}
+
+// snapshotFilter reads --tag and --older-than. An unreadable record has no time, and so is listed at any age.
+func snapshotFilter(c *cli.Context) (func(api.GuestSnapshot) bool, error) {
+	seconds, err := ageOption(c, "older-than")
+	if err != nil {
+		return nil, err
+	}
+	isOld := func(s api.GuestSnapshot) bool {
+		return seconds == 0 || time.Since(s.Created) > time.Duration(seconds)*time.Second
+	}
+	tags := listOption(c, "tag")
+	if len(tags) == 0 {
+		return isOld, nil
+	}
+
+	cluster, err := askCluster(c, (*client.Client).ClusterGuests)
+	if err != nil {
+		return nil, err
+	}
+	warnOfMissingGuests(c, slices.Concat(cluster.Unreachable, cluster.Down))
+	return func(s api.GuestSnapshot) bool {
+		return isOld(s) && slices.ContainsFunc(cluster.Guests, func(g api.ClusterGuest) bool {
+			isItsGuest := g.UUID == s.UUID || (s.UUID == "" && g.Name == s.Guest) // release 0.6.0 states no UUID
+			return isItsGuest && hasAllTags(g.Tags, tags)
+		})
+	}, nil
 }
 
 func (p *program) snapshots(all []api.GuestSnapshot, withGuests bool) error {
 	headings := "NAME|CREATED|STATE?|PARENT?|CURRENT|DISKS??|DESCRIPTION|PROBLEM"
 	if withGuests {
 		headings = "GUEST|" + headings
+	}
+	anyExpires := slices.ContainsFunc(all, func(s api.GuestSnapshot) bool { return !s.Expires.IsZero() })
+	if anyExpires {
+		headings += "|EXPIRES"
 	}
 	return p.table(headings, collect(all, func(s api.GuestSnapshot) []string {
 		state := "shut off"
@@ -93,6 +137,9 @@ func (p *program) snapshots(all []api.GuestSnapshot, withGuests bool) error {
 		}
 		disks := collect(s.Disks, func(d api.SnapshotDisk) string { return d.Target })
 		row := []string{s.Name, stamp(s.Created), state, s.Parent, api.YesNo(s.Current), list(disks), s.Description, s.Problem}
+		if anyExpires {
+			row = append(row, stamp(s.Expires))
+		}
 		if withGuests {
 			return append([]string{s.Guest}, row...)
 		}
@@ -170,23 +217,61 @@ func unlessSnapshotExists(c *cli.Context, conn *client.Client, guest string) str
 }
 
 func (p *program) snapshotDeleteCommand() *cli.Command {
-	job := guestJob{kind: api.KindSnapshotDelete, parallel: parallelCopies, needlessIfMissing: unlessSnapshotExists}
-	job.arguments = func(c *cli.Context, guest string) (any, error) {
-		return api.GuestSnapshotArgs{Guest: guest, Name: c.String("name")}, nil
-	}
+	job := guestJob{kind: api.KindSnapshotDelete, parallel: parallelCopies, configure: configureDeletion}
 	job.question = func(c *cli.Context, guests string) string {
+		if c.IsSet("older-than") {
+			return fmt.Sprintf("Delete the snapshots of %s that are older than %s?", guests, c.String("older-than"))
+		}
 		return fmt.Sprintf("Delete snapshot %s of %s? It can then no longer be reverted to.", c.String("name"), guests)
 	}
 	return p.forGuests(spec{
 		name:        "snapshot delete",
 		destination: "name",
+		replacedBy:  "older-than",
 		trailing:    "SNAPSHOT",
 		summary:     "Delete a snapshot and merge its layers",
 		text: "The guest can be running. Its disks and its other snapshots keep their content. Repeat the command to finish an " +
-			"interrupted deletion.",
+			"interrupted deletion.\n\n" +
+			"With --older-than, all arguments are guests. An old snapshot stays, with a warning, if it expires later, or contains " +
+			"a disk that the guest no longer has.",
 		example: "virtlvm snapshot delete web1 before-upgrade",
-		flags:   backgroundFlags(valueFlag("name", "The `SNAPSHOT`, in place of the last argument", "")),
+		flags: backgroundFlags(
+			valueFlag("name", "The `SNAPSHOT`, in place of the last argument", ""),
+			valueFlag("older-than", "Delete all snapshots that are older than `AGE`, such as 7d, in place of SNAPSHOT", ""),
+		),
 	}, job)
+}
+
+// configureDeletion selects snapshot.prune for --older-than.
+func configureDeletion(c *cli.Context, job *guestJob) error {
+	seconds, err := ageOption(c, "older-than")
+	if err != nil {
+		return err
+	}
+	if seconds == 0 {
+		job.needlessIfMissing = unlessSnapshotExists
+		job.arguments = func(c *cli.Context, guest string) (any, error) {
+			return api.SnapshotDeleteArgs{Guest: guest, Name: c.String("name")}, nil
+		}
+		return nil
+	}
+	job.kind = api.KindSnapshotPrune
+	job.selected = checkAllAreGuests
+	job.arguments = func(_ *cli.Context, guest string) (any, error) {
+		return api.SnapshotPruneArgs{Guest: guest, OlderThan: seconds}, nil
+	}
+	return nil
+}
+
+// checkAllAreGuests is a guestJob.selected. It refuses `GUEST SNAPSHOT --older-than AGE`, which would delete the other snapshots too.
+func checkAllAreGuests(c *cli.Context, guests []api.ClusterGuest) error {
+	for _, argument := range c.Args().Slice() {
+		isMeant := func(g api.ClusterGuest) bool { return g.Name == argument || g.UUID == argument }
+		if !isPattern(argument) && !slices.ContainsFunc(guests, isMeant) {
+			return misuse(c, "%s is no guest, and --older-than takes no snapshot, so nothing was deleted", argument)
+		}
+	}
+	return nil
 }
 
 func (p *program) snapshotRepairCommand() *cli.Command {

@@ -25,6 +25,8 @@ type spec struct {
 	destination string
 	// isDestination, if set, makes the destination optional. It tells whether the last of several arguments is one.
 	isDestination func(c *cli.Context, argument string) bool
+	// replacedBy, if set, names an option with which a command of forGuests takes no destination.
+	replacedBy string
 	// trailing, if set, is how the synopsis shows the destination as an argument. In brackets, it is optional.
 	trailing string
 	local    bool // the command refuses --host

@@ -40,3 +40,8 @@ func (c *Client) BackupRemotes(ctx context.Context) ([]api.BackupRemote, error) 
 func (c *Client) SetBackupRemotes(ctx context.Context, req api.BackupRemotesRequest) (api.Replication, error) {
 	return post[api.Replication](ctx, c, api.RouteBackupRemotesSet, req)
 }
+
+// BackupSpace returns the space in the directories of the backup policies.
+func (c *Client) BackupSpace(ctx context.Context) ([]api.BackupSpace, error) {
+	return get[[]api.BackupSpace](ctx, c, api.RouteBackupSpace, nil)
+}

@@ -49,6 +49,7 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	}
 	s.space(d.Engine.Reporter)
 	s.backups(d.Backups().LastStatus())
+	s.backupSpace(d.BackupSpace().Last())
 	s.tasks(d.Background.Status())
 	s.restarts(d.Supervisor)
 	s.guests(d.scrapedLoad.read(ctx, d.GuestLoad, d.Guests.Recent))

@@ -47,7 +47,10 @@ const policyName = "admin"
 
 // setPolicy makes the daemons track all guests. The policy never runs, because the model could not follow its backups.
 func (a *administrator) setPolicy() {
-	a.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: new(a.random.IntN(3))})
+	last := a.random.IntN(3)
+	a.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{
+		Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: &last, KeepDeleted: new(int64(last) * year),
+	})
 }
 
 func (a *administrator) deletePolicy() {
@@ -223,7 +226,25 @@ func (a *administrator) prune(b *backup) {
 	}
 }
 
+// deleteAllBackups must leave the backups of every other guest, including those of a namesake.
+func (a *administrator) deleteAllBackups(b *backup) {
+	if !a.neutral(api.KindBackupDelete, api.BackupDeleteArgs{Guest: b.of.uuid, Dir: a.Dir, All: true}) {
+		return
+	}
+	a.forgetBackups(b, a.backupIDs(b.of))
+	if left := a.backupIDs(b.of); len(left) > 0 {
+		violated("backups remain after the deletion of all: %v of %s", left, b.of.name)
+	}
+	if len(a.backups) > 0 && !a.hostile {
+		a.listBackups(a.backups[0])
+	}
+}
+
 func (a *administrator) deleteBackup(b *backup) {
+	if len(a.backups)%3 == 0 {
+		a.deleteAllBackups(b)
+		return
+	}
 	if a.neutral(api.KindBackupDelete, api.BackupDeleteArgs{Guest: a.subject(b), Dir: a.optionalDir(), Backup: b.id}) {
 		if a.forgetBackups(b, []string{b.id}); slices.Contains(a.backups, b) {
 			violated("a deleted backup remains: %s", b.id)

@@ -7,6 +7,9 @@ import (
 	"virtlvm/internal/api"
 )
 
+// year is in seconds.
+const year = 365 * 24 * 3600
+
 func snapshotActions() map[string]action {
 	return map[string]action{
 		api.KindSnapshotCreate:   {14, func(a *administrator) { a.createSnapshot(a.reachableGuest()) }},
@@ -17,6 +20,7 @@ func snapshotActions() map[string]action {
 				a.deleteSnapshot(g, pick(a, keys(g.snapshots)))
 			}
 		}},
+		api.KindSnapshotPrune: {1, (*administrator).pruneSnapshots},
 		api.KindSnapshotRepair: {1, func(a *administrator) {
 			a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: a.anyGuest().name})
 		}},
@@ -25,7 +29,11 @@ func snapshotActions() map[string]action {
 
 func (a *administrator) createSnapshot(g *guest) {
 	name := a.newName("s")
-	command(a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
+	args := api.SnapshotCreateArgs{Guest: g.name, Name: name}
+	if len(g.snapshots)%2 == 1 { // it does not expire during a run, because the model could not follow that
+		args.ExpiresIn = year
+	}
+	command(a, api.KindSnapshotCreate, args, func(_ struct{}, c api.Command) {
 		a.rehome(g, c)
 		g.snapshots[name] = g.presentState()
 	})
@@ -148,6 +156,26 @@ func (a *administrator) deleteSnapshot(g *guest, name string) bool {
 	})
 	a.checkSnapshots(g)
 	return ok
+}
+
+// pruneSnapshots deletes the old snapshots of a guest. While the model could not follow a part of the deletions, as in an outage or
+// with a detached disk, it asks for an age that no snapshot has.
+func (a *administrator) pruneSnapshots() {
+	g := a.reachableGuest()
+	args := api.SnapshotPruneArgs{Guest: g.name, OlderThan: year}
+	canFollow := len(g.snapshots) == 1 && len(a.spare) == 0 && a.failed == ""
+	if canFollow && g.running {
+		args.OlderThan = 1
+	}
+	command(a, api.KindSnapshotPrune, args, func(r api.SnapshotPruneResult, _ api.Command) {
+		if args.OlderThan == year && len(r.Deleted) > 0 {
+			violated("a snapshot was deleted before its time: %v of %s", r.Deleted, g.name)
+		}
+		for _, name := range r.Deleted {
+			delete(g.snapshots, name)
+		}
+	})
+	a.checkSnapshots(g)
 }
 
 // replacement matches the note of a deletion that has committed the top layer of a disk.

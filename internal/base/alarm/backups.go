@@ -45,6 +45,15 @@ var (
 		Title:  "backup policy {name} makes progress, but is overdue for {objects}",
 		Remedy: "raise its --parallel or --bandwidth, or run it less often",
 	})
+	BackupSpace = declare(Type{
+		Key: "backup-space/{name}", Cause: "backup-space", Severity: warning, Shared: true,
+		Title:  "the backup directory {name} has room for fewer than three runs",
+		Remedy: "enlarge its share, or see what takes the space with 'virtlvm backup list --space --dir {name}'",
+	})
+	ExpiredBackups = declare(Type{
+		Key: "backup-expiry/{guest}", Cause: "expired-backups", Severity: warning, Shared: true,
+		Title: "the expired backups of the deleted guest {guest} cannot be removed from {objects}, which will be retried",
+	})
 	CopyBehind = declare(Type{
 		Key: "backup-copy/{name}", Cause: "copy-behind", Severity: critical, Shared: true,
 		Title: "the off-site copy of backup policy {name} is behind for {objects}", Remedy: "see 'virtlvm backup status'",

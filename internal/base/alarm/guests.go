@@ -56,8 +56,13 @@ var (
 	})
 	OldSnapshot = declare(Type{
 		Key: "snapshot/{guest}", Cause: "old-snapshot", Severity: warning, Kind: "guest", Shared: true,
-		Title:  "guest {guest} has snapshots that are older than {name}: {objects}",
-		Remedy: "delete them, or raise the limit with 'virtlvm cluster set --snapshot-age PERIOD'",
+		Title: "guest {guest} has snapshots that are older than {name}: {objects}",
+		Remedy: "delete them with 'virtlvm snapshot delete {guest} --older-than {name}', " +
+			"or raise the limit with 'virtlvm cluster set --snapshot-age PERIOD'",
+	})
+	ExpiredSnapshot = declare(Type{
+		Key: "snapshot-expiry/{guest}", Cause: "expired-snapshot", Severity: warning, Kind: "guest", Shared: true,
+		Title: "the expired snapshots of guest {guest} cannot be deleted, which will be retried: {objects}",
 	})
 	DeepChain = declare(Type{
 		Key: "chain/{guest}", Cause: "deep-chain", Severity: warning, Kind: "guest", Shared: true,

@@ -23,6 +23,8 @@ type Document struct {
 	Guests   map[string]Guest            `json:"guests"`   // by UUID
 	// Remotes has what the cluster expects at each path; see remotes.
 	Remotes map[string]Remote `json:"-"`
+	// Deleted has the deleted guests that have backups, by UUID; see deletions.
+	Deleted map[string]Deletion `json:"-"`
 	// Volume is the record that the document was read from.
 	Volume model.Volume `json:"-"`
 }

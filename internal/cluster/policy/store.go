@@ -84,8 +84,10 @@ func decode(r record.Record) (Document, error) {
 	compared.addTo(*d)
 	known, remotesErr := remotesSection.Read(r)
 	known.addTo(d)
+	deleted, deletionsErr := deletionsSection.Read(r)
+	deleted.addTo(d)
 	d.Volume = r.Volume
-	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr, remotesErr)
+	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr, remotesErr, deletionsErr)
 }
 
 // Update changes the document under the record's lock. A missing record is created in one of
@@ -102,6 +104,9 @@ func (s Store) Update(ctx context.Context, w activation.Owner, vgs []string, cha
 			return err
 		}
 		if err := errors.Join(comparisonsSection.Put(wr, comparisonsOf(d)), remotesSection.Put(wr, remotesOf(d))); err != nil {
+			return err
+		}
+		if err := deletionsSection.Put(wr, deletionsOf(d)); err != nil {
 			return err
 		}
 		return section.Save(ctx, wr, &d)

@@ -68,6 +68,7 @@ func (k copier) plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	settings.Recovered = k.mayBeRecovered(ctx, a.Guest, settings.Disks)
 
 	usedByPolicy := applyPolicies(&settings, stored, repo)
+	k.spareByClock(ctx, &settings)
 	if !a.Unencrypted {
 		if err := k.checkEncrypted(remote.Path, stored, settings.Copying); err != nil {
 			return command.Plan{}, err
@@ -81,6 +82,17 @@ func (k copier) plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	upload := &step.CopyBackups{Dir: repo.Path, Settings: settings}
 	p := directoryPlan{Dirs: []string{repo.Path}, UUID: repo.UUID, Remote: remote.Path, Copy: upload, guest: a.Guest}
 	return p.encode(a.Dir, a.Guest)
+}
+
+// spareByClock lets no chain expire while the clocks disagree: a backup with a wrong date would take the place of a real one.
+func (k copier) spareByClock(ctx context.Context, settings *offsite.Settings) {
+	if len(settings.Keep) == 0 {
+		return
+	}
+	if _, err := k.Clock.Read(ctx); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "%v", err)
+		settings.Keep = nil
+	}
 }
 
 // copiedDir returns the directory from which the policies copy a guest to a remote, or "" unless there is exactly one.

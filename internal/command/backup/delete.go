@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 )
 
-// deleter implements backup.delete as a prune that keeps all other backups.
+// deleter implements backup.delete as a prune that keeps all other backups. In a remote, it removes whole chains.
 type deleter struct{ directoryCommand }
 
 func (k deleter) declare() command.Kind {
@@ -21,9 +21,38 @@ func (k deleter) declare() command.Kind {
 }
 
 func (k deleter) plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
-	if a.Backup == "" {
-		return command.Plan{}, refuse.BadRequest("specify the ID of a backup; see %s", api.Advise("virtlvm backup list"))
+	if err := checkSelection(a); err != nil {
+		return command.Plan{}, err
 	}
+	switch {
+	case a.Expired:
+		return k.planExpired(ctx, a)
+	case a.Remote != "":
+		return k.planRemote(ctx, a)
+	case a.All:
+		return k.planAll(ctx, a)
+	}
+	return k.planOne(ctx, a)
+}
+
+// checkSelection refuses a request that selects its backups in no way, or in several.
+func checkSelection(a api.BackupDeleteArgs) error {
+	selectsOne := a.Backup != "" || a.Dependents
+	selectsMany := a.All || a.Expired
+	switch {
+	case !selectsMany && a.Backup == "":
+		return refuse.BadRequest("specify the ID of a backup; see %s", api.Advise("virtlvm backup list"))
+	case selectsOne && selectsMany, a.All && a.Expired:
+		return refuse.BadRequest("select the backups in only one way: by an ID, or all, or the expired ones")
+	case a.Remote != "" && !selectsMany:
+		return refuse.BadRequest("a remote loses only whole chains, so a single backup cannot be deleted there")
+	case a.Guest == "":
+		return refuse.BadRequest("specify a guest")
+	}
+	return nil
+}
+
+func (k deleter) planOne(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
 	dir, err := backups.Directory(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	if err != nil {
 		return command.Plan{}, err

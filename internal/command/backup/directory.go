@@ -30,6 +30,9 @@ type directoryPlan struct {
 	Selected offsite.Selection `json:"selected,omitzero"`
 	// Copy takes the place of Step for an upload, which learns the identity of its remote when it starts.
 	Copy *step.CopyBackups `json:"copy,omitempty"`
+	// Expired names the policies whose backups of a deleted guest it removes. Without a Step, there are none, and Kept counts the others.
+	Expired []string `json:"expired,omitempty"`
+	Kept    int      `json:"kept,omitempty"`
 
 	// These are only for explain.
 	guest   string
@@ -43,6 +46,13 @@ func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
 	target := command.GuestTarget("backups "+guest, cmp.Or(guest, dir, "all guests"))
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.hasJob()}, nil
+}
+
+// encodeRemoval is encode for a prune or deletion.
+func (p directoryPlan) encodeRemoval(place string) (command.Plan, error) {
+	out, err := p.encode(place, p.guest)
+	out.Backups = p.backups
+	return out, err
 }
 
 type directoryRun = kind.Run[directoryPlan]

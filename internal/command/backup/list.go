@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
@@ -58,8 +59,29 @@ func (k lister) finish(ctx context.Context, r *directoryRun) error {
 	if err != nil {
 		return kind.Failed("%v", err)
 	}
-	r.SetResult(api.BackupList{Backups: found})
+	r.SetResult(api.BackupList{Backups: found, Directories: k.spaceOf(ctx, r.Plan)})
 	return kind.Done("backups found: %d", len(found))
+}
+
+// spaceOf measures the directories of a listing. One that cannot be measured has no size.
+func (k lister) spaceOf(ctx context.Context, p directoryPlan) (all []api.DirectorySpace) {
+	var dirs []string
+	for _, subdirectory := range p.Dirs {
+		dirs = append(dirs, filepath.Dir(subdirectory))
+	}
+	for _, dir := range api.SortedSet(dirs) {
+		space, err := k.Files.Space(ctx, dir)
+		tolerate.Warn(ctx, "determine the free space", err)
+		all = append(all, space)
+	}
+	return all
+}
+
+// deletions returns the document with the deleted guests. If that is unreadable, no backup is marked.
+func deletions(ctx context.Context, d deps.Deps) policy.Document {
+	stored, err := d.Policies().ReadIfListed(ctx)
+	tolerate.Log(ctx, "determine which guests were deleted", err) // a recovery must not depend on the cluster
+	return stored
 }
 
 func (k lister) list(ctx context.Context, p directoryPlan) ([]api.Backup, error) {
@@ -73,8 +95,9 @@ func (k lister) list(ctx context.Context, p directoryPlan) ([]api.Backup, error)
 		}
 		all = append(all, found...)
 	}
+	stored := deletions(ctx, k.Deps)
 	for _, dir := range p.Dirs {
-		found, err := k.listDirectory(ctx, dir)
+		found, err := k.listDirectory(ctx, dir, stored)
 		if err != nil {
 			return nil, err
 		}
@@ -84,13 +107,13 @@ func (k lister) list(ctx context.Context, p directoryPlan) ([]api.Backup, error)
 }
 
 // listDirectory also reports the losses and the damage that it finds.
-func (k lister) listDirectory(ctx context.Context, dir string) ([]api.Backup, error) {
+func (k lister) listDirectory(ctx context.Context, dir string, stored policy.Document) ([]api.Backup, error) {
 	repo := backupdir.Repo{FS: k.Files, Path: dir}
 	ids, err := repo.IDs(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, err := describe(ctx, repo, ids)
+	found, err := describe(ctx, repo, ids, stored)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +129,7 @@ func (k lister) listDirectory(ctx context.Context, dir string) ([]api.Backup, er
 }
 
 // describe fails only if the storage does not respond.
-func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Backup, _ error) {
+func describe(ctx context.Context, r backupdir.Repo, ids []string, stored policy.Document) (all []api.Backup, _ error) {
 	catalog, err := r.Catalog(ctx, ids)
 	for _, e := range catalog {
 		view := e.View(filepath.Base(r.Path))
@@ -117,12 +140,14 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 		}
 		all = append(all, view)
 	}
+	backups.MarkDeleted(stored, filepath.Dir(r.Path), catalog, all)
 	return all, err
 }
 
 // Browse lists the backups of a guest in a directory or, without a UUID, the latest backup of each guest.
 func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backup, _ error) {
 	repos, err := d.BackupRoots().Find(ctx, dir, queryByUUID(d, uuid))
+	stored := deletions(ctx, d)
 	for _, r := range repos.All() {
 		if uuid != "" && r.UUID != uuid {
 			continue
@@ -131,7 +156,7 @@ func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backu
 		if uuid == "" {
 			ids = ids[max(0, len(ids)-1):]
 		}
-		found, stalled := describe(ctx, r.Repo, ids)
+		found, stalled := describe(ctx, r.Repo, ids, stored)
 		for _, b := range found {
 			b.UUID = cmp.Or(b.UUID, r.UUID)
 			all = append(all, b)
@@ -159,6 +184,7 @@ func queryByUUID(d deps.Deps, uuid string) userfiles.BackupQuery {
 func listRemote(ctx context.Context, d deps.Deps, path string, selected offsite.Selection) ([]api.Backup, error) {
 	remote := d.Remotes().At(path)
 	remote.Versions = true
+	stored := deletions(ctx, d)
 
 	var all []api.Backup
 	err := offsite.With(ctx, remote, func(r offsite.Remote) error {
@@ -175,6 +201,7 @@ func listRemote(ctx context.Context, d deps.Deps, path string, selected offsite.
 				view.Created = entry.Time()
 				all = append(all, view)
 			}
+			backups.MarkDeleted(stored, path, catalog, all[len(all)-len(catalog):])
 		}
 		if err != nil {
 			return err

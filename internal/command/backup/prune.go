@@ -77,20 +77,28 @@ func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 func (k directoryCommand) planRemoval(
 	ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64,
 ) (command.Plan, error) {
+	p, err := k.removalPlan(ctx, r, guest, keep, bandwidth)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	return p.encodeRemoval(r.Path)
+}
+
+func (k directoryCommand) removalPlan(
+	ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64,
+) (directoryPlan, error) {
 	keep.Released = k.releasedPins(ctx, r.Repo)
 	planned, err := r.PlanPrune(ctx, keep)
 	if err != nil {
-		return command.Plan{}, refuse.TimeoutAsRefusal(err)
+		return directoryPlan{}, refuse.TimeoutAsRefusal(err)
 	}
 	if len(planned) > 0 {
 		keep.Latest = planned[len(planned)-1].ID
 	}
-	out, err := directoryPlan{
+	return directoryPlan{
 		Dirs: []string{r.Path}, UUID: r.UUID, Deleted: keep.Delete, Step: step.PruneBackupsStep(r.Repo, keep, bandwidth),
 		guest: guest, backups: planned,
-	}.encode(r.Path, guest)
-	out.Backups = planned
-	return out, err
+	}, nil
 }
 
 // releasedPins returns the pins whose volumes are known to be deleted or completely restored. A volume is tagged before
@@ -117,7 +125,17 @@ func (k directoryCommand) releasedPins(ctx context.Context, r backupdir.Repo) []
 
 // removal is the work of a prune or deletion, which action names in a failure.
 func (k directoryCommand) removal(action string) func(directoryPlan) kind.Work[directoryPlan] {
-	return k.job(func(ctx context.Context, r *directoryRun) error { return k.finishRemoval(ctx, r, action) })
+	withJob := k.job(func(ctx context.Context, r *directoryRun) error { return k.finishRemoval(ctx, r, action) })
+	return func(p directoryPlan) kind.Work[directoryPlan] {
+		if p.Expired != nil && !p.hasJob() {
+			return kind.Stepwise(k.finishWithoutRemoval)(p)
+		}
+		return withJob(p)
+	}
+}
+
+func (k directoryCommand) finishWithoutRemoval(ctx context.Context, r *directoryRun) error {
+	return k.conclude(ctx, r, api.BackupPruneResult{Kept: r.Plan.Kept})
 }
 
 func (k directoryCommand) finishRemoval(ctx context.Context, r *directoryRun, action string) error {
@@ -130,6 +148,11 @@ func (k directoryCommand) finishRemoval(ctx context.Context, r *directoryRun, ac
 	if failure != nil {
 		return kind.Failed("%s is incomplete: %v", action, failure)
 	}
+	return k.conclude(ctx, r, result)
+}
+
+func (k directoryCommand) conclude(ctx context.Context, r *directoryRun, result api.BackupPruneResult) error {
+	k.noteRemoval(ctx, r, result.Kept)
 	for _, note := range result.Notes {
 		r.Note("%s", note)
 	}

@@ -77,6 +77,9 @@ func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (comman
 	if err := chain.CheckText(cmp.Or(args.Name, timestamp), args.Description); err != nil {
 		return command.Plan{}, refuse.BadRequest("%v", err)
 	}
+	if _, err := lifetime(args); err != nil {
+		return command.Plan{}, err
+	}
 
 	guest, err := k.findForPlan(ctx, args)
 	if err != nil {
@@ -204,6 +207,9 @@ func (k creation) start(ctx context.Context, r *switchRun) error {
 		return err
 	}
 	pending.New.Command = r.Key
+	if err := k.setExpiry(ctx, guest, r.Plan.SnapshotCreateArgs, pending.New); err != nil {
+		return err
+	}
 	if err := k.Registry.States().Fetch(ctx, guest.Guest); err != nil { // the guest may have run elsewhere since the plan
 		return err
 	}

@@ -106,10 +106,7 @@ func (s *subject) checkDeletable(snap *chain.Snapshot) error {
 	if !s.isDelegated(snap) {
 		return access.Denied(denial, snap.Name, s.Guest, "it is an administrator's")
 	}
-
-	// The deletion would merge or remove the layers of that disk, which an administrator may need, as to undo a restore.
-	hasBegun := s.Pending != nil && s.Pending.Op == chain.Delete && s.Pending.Snapshot == snap.Name
-	if !hasBegun && len(s.retainedDisks(snap.Disks)) < len(snap.Disks) {
+	if s.hasFormerDisk(snap) {
 		return access.Denied(denial, snap.Name, s.Guest, "it contains a disk that has since been detached or replaced")
 	}
 	return nil

@@ -25,7 +25,7 @@ type deletion struct{ base }
 
 // deletePlan is the stored plan of a deletion.
 type deletePlan struct {
-	api.GuestSnapshotArgs
+	api.SnapshotDeleteArgs
 	// Creator is the command that created the snapshot, whose name can be reused.
 	Creator string `json:"creator"`
 	Record  string `json:"record"` // "vg/lv"
@@ -62,22 +62,22 @@ func (p deletePlan) failure(why error) error {
 type deleteRun = kind.Run[deletePlan]
 
 func (k deletion) declare() command.Kind {
-	return kind.New(k.Engine, kind.Type[api.GuestSnapshotArgs, deletePlan]{
-		Place: func(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
+	return kind.New(k.Engine, kind.Type[api.SnapshotDeleteArgs, deletePlan]{
+		Place: func(ctx context.Context, args api.SnapshotDeleteArgs) (string, error) {
 			return k.Lookup().Place(ctx, args.Guest)
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
 		Work:      kind.Always(kind.Work[deletePlan]{Start: k.start, Status: k.status, Finish: k.finish, Cancel: k.cancel}),
 		Judge:     k.judge,
-		Unplanned: func(args api.GuestSnapshotArgs) deletePlan { return deletePlan{GuestSnapshotArgs: args} },
+		Unplanned: func(args api.SnapshotDeleteArgs) deletePlan { return deletePlan{SnapshotDeleteArgs: args} },
 		Result: func(_ context.Context, r *deleteRun) any {
 			return api.GuestSnapshotResult{Guest: r.Plan.Guest, Name: r.Plan.Name}
 		},
 	})
 }
 
-func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command.Plan, error) {
+func (k deletion) Plan(ctx context.Context, args api.SnapshotDeleteArgs) (command.Plan, error) {
 	if args.Name == "" {
 		return command.Plan{}, refuse.BadRequest("specify the snapshot to delete; see %s", api.Advise("virtlvm snapshot list %s", args.Guest))
 	}
@@ -91,6 +91,9 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 	if err := k.checkGuest(guest, args.Name); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkSelected(ctx, guest, args); err != nil {
+		return command.Plan{}, err
+	}
 	if len(k.LUNWatch.Unusable()) > 0 { // a deletion that stops at its first tag can keep the guest from starting
 		if err := k.SharedVGs().CheckAllLUNs(ctx, guest.vg); err != nil {
 			return command.Plan{}, err
@@ -102,7 +105,7 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 		}
 	}
 
-	plan := deletePlan{GuestSnapshotArgs: args, Creator: guest.Find(args.Name).Command, Record: record.VolumeName(guest.vg, guest.UUID)}
+	plan := deletePlan{SnapshotDeleteArgs: args, Creator: guest.Find(args.Name).Command, Record: record.VolumeName(guest.vg, guest.UUID)}
 	plan.subject = guest
 	notes := []string{fmt.Sprintf("snapshot %q of guest %s is deleted", args.Name, guest.Guest)}
 	for _, step := range guest.Deletion(args.Name) {
@@ -128,6 +131,9 @@ func (k deletion) start(ctx context.Context, r *deleteRun) error {
 		return err
 	}
 	if err := k.checkGuest(guest, r.Plan.Name); err != nil {
+		return err
+	}
+	if err := k.checkSelected(ctx, guest, r.Plan.SnapshotDeleteArgs); err != nil {
 		return err
 	}
 

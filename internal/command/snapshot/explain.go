@@ -24,6 +24,9 @@ func (k creation) Explain(ctx context.Context, d *command.Description, plan swit
 	k.explainGarbage(ctx, d, k.withRecord(ctx, plan.subject))
 	k.foretellWriting(ctx, plan.subject.activeLayers()...)
 	guest := command.GuestObject(plan.Guest, plan.UUID)
+	if plan.ExpiresIn > 0 {
+		d.Change(guest, "expiry of the snapshot", "", "deleted after "+api.FormatPeriod(time.Duration(plan.ExpiresIn)*time.Second))
+	}
 	prefix, _, _ := strings.Cut(plan.Name, "-")
 	if _, err := time.Parse(defaultNameLayout, prefix); err == nil { // the command will have a later time
 		d.Change(guest, "snapshot", "", "named after the time")
@@ -81,14 +84,19 @@ func (k base) foretellWriting(ctx context.Context, layers ...chain.Layer) {
 
 func (k deletion) Explain(ctx context.Context, d *command.Description, plan deletePlan) error {
 	k.explainGarbage(ctx, d, plan.subject)
-	for _, step := range plan.subject.Deletion(plan.Name) {
+	k.explainDeletion(ctx, d, plan.subject, plan.Name)
+	return nil
+}
+
+func (k base) explainDeletion(ctx context.Context, d *command.Description, guest *subject, name string) {
+	for _, step := range guest.Deletion(name) {
 		k.foretellWriting(ctx, step.Top)
 		if step.Commits() {
-			k.foretellWriting(ctx, plan.subject.Children(step.Top.Path)...)
+			k.foretellWriting(ctx, guest.Children(step.Top.Path)...)
 		}
 	}
-	d.Lose(command.Object{Name: fmt.Sprintf("snapshot %q of guest %s", plan.Name, plan.Guest), ID: plan.Creator}, "the state that it keeps")
-	return nil
+	snapshot := command.Object{Name: fmt.Sprintf("snapshot %q of guest %s", name, guest.Guest), ID: guest.Find(name).Command}
+	d.Lose(snapshot, "the state that it keeps")
 }
 
 func (k repair) Explain(ctx context.Context, d *command.Description, plan switchPlan) error {

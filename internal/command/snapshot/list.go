@@ -52,7 +52,7 @@ func (k base) listAll(ctx context.Context) ([]api.GuestSnapshot, error) {
 		seen[uuid] = true
 		listed, err := k.listRecord(ctx, uuid, v.VG)
 		if err != nil && !errors.Is(err, record.ErrNone) {
-			listed = []api.GuestSnapshot{{Guest: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())}}
+			listed = []api.GuestSnapshot{{Guest: uuid, UUID: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())}}
 		}
 		all = append(all, listed...)
 	}
@@ -84,6 +84,8 @@ func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 	for _, snap := range guest.Snapshots {
 		listed := describe(guest.Tree, snap)
 		listed.Guest = guest.Guest
+		listed.UUID = guest.UUID
+		listed.Expires = guest.expiries.Of(snap)
 		listed.Delegated = guest.isDelegated(&snap)
 		listed.Problem = k.problemOf(ctx, guest.Tree, &snap)
 		all = append(all, listed)

@@ -85,6 +85,8 @@ func (s *subject) adopt(stored record.Record) error {
 
 	byDelegates, _ := delegatedSection.Read(stored) //nolint:errcheck // all snapshots are then an administrator's
 	s.delegated = byDelegates.Keys
+	expiries, _ := record.SnapshotExpiries.Read(stored) //nolint:errcheck // no snapshot expires then
+	s.expiries = *expiries
 
 	if s.dom != nil { // the guest may have been renamed
 		s.Guest = s.dom.Name
@@ -135,6 +137,9 @@ func (k base) hasChanged(ctx context.Context, guest *subject) (bool, error) {
 // save stores the tree, or removes it if nothing depends on it.
 func (base) save(ctx context.Context, guest *subject) error {
 	if err := guest.putDelegated(); err != nil {
+		return err
+	}
+	if err := guest.putExpiries(); err != nil {
 		return err
 	}
 	return record.Snapshots.Save(ctx, guest.record, guest.Tree)

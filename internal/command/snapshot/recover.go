@@ -58,7 +58,7 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Owner, _ *record.
 		deletion: deletion{k},
 		guest:    guest,
 		cmd:      &kind.Attempt{Command: command.Command{Key: work.Key}},
-		plan:     deletePlan{GuestSnapshotArgs: api.GuestSnapshotArgs{Guest: guest.Guest, Name: guest.Pending.Snapshot}},
+		plan:     deletePlan{SnapshotDeleteArgs: api.SnapshotDeleteArgs{Guest: guest.Guest, Name: guest.Pending.Snapshot}},
 	}
 	if err := m.restore(); err != nil {
 		return err

@@ -28,6 +28,9 @@ type subject struct {
 	delegated  []string // see delegatedCommands
 	byDelegate bool     // a delegate has submitted the command; set by find and open
 
+	expiries  record.Expiries          // as they were read
+	newExpiry map[string]record.Expiry // that of the snapshot being created, by its command
+
 	// Set by lock.
 	record *record.Writer
 	work   activation.Owner

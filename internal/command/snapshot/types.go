@@ -40,6 +40,11 @@ func Types(d deps.Deps) []deps.Type {
 			Redefines: true,
 		},
 		{
+			Name: api.KindSnapshotPrune, Access: deps.Members, Kind: pruning{sequence.Runner{Deps: d}}.declare(),
+			Recovery:  deps.RecoveredAs(api.KindSnapshotDelete),
+			Redefines: true,
+		},
+		{
 			Name: api.KindSnapshotRepair, Access: deps.Members, Kind: repair{switcher{base{d}}}.declare(),
 			Recovery:  deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
 			Redefines: true,

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/service/autobackup"
@@ -13,13 +15,28 @@ import (
 // Backups returns the scheduler of the backup policies.
 func (n *Node) Backups() *autobackup.Scheduler { return n.backups.Load() }
 
+// BackupSpace returns what measures the directories of the policies.
+func (n *Node) BackupSpace() *autobackup.Space { return n.space.Load() }
+
+func (n *Node) measureBackups(ctx context.Context) time.Duration {
+	n.BackupSpace().Pass(ctx)
+	return autobackup.SpacePause
+}
+
 // RenewBackups creates the scheduler. A simulation calls it again instead of a restart.
 func (n *Node) RenewBackups() {
 	d, clock := n.Deps(), *n.Engine.Env
 	clock.Now = d.Now // that of the backups
+	n.space.Store(&autobackup.Space{
+		Now: d.Now, Health: n.Engine.Health, Store: d.Policies(),
+		Measure: func(ctx context.Context, p backups.Place, stored policy.Document) (api.DirectorySpace, []api.Backup, error) {
+			return p.Measure(ctx, d, stored)
+		},
+	})
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.BackupStore().TrackPolicies,
+		Clock: d.Clock,
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,
 			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d).ByHost() },

@@ -52,7 +52,7 @@ func (n *Node) Deps() deps.Deps {
 func (n *Node) UnwrappedDeps() deps.Deps {
 	paths := n.Config().Paths
 	return deps.Deps{
-		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now,
+		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Clock: n.clock(),
 		ZeroFirst:         n.Settings.ZeroFirst,
 		Settings:          n.Settings,
 		MigrationSettings: func() config.Migration { return n.Config().Migration },

@@ -163,6 +163,7 @@ type Node struct {
 
 	commands atomic.Pointer[command.Manager]
 	backups  atomic.Pointer[autobackup.Scheduler]
+	space    atomic.Pointer[autobackup.Space]
 	defined  domain.Definitions
 	survey   definitionSurvey
 }

@@ -39,6 +39,7 @@ func (n *Node) ServerOptions() server.Options {
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
 		Delegation: n.delegation(d), ClusterSettings: n.Settings.Show, History: n.History,
 		HostHistory: n.HostHistory,
+		BackupSpace: n.BackupSpace().Query,
 	}
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -43,6 +44,8 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "failed-disks", Deadline: task.Slow, AfterScan: true, Run: task.Every(failover.DiskPause, n.FailedDisks().Pass)},
 
 		{Name: TaskPolicies, Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Backups().Run(ctx) }},
+		{Name: "backup-space", Deadline: task.Slow, AfterScan: true, Run: task.Delay(time.Minute, task.Repeat(n.measureBackups, nil))},
+		{Name: "expiry", Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Expirer().Run(ctx) }},
 		{Name: "backfill", Deadline: task.Slow, AfterScan: true, Run: overlays.Run},
 		{Name: "scratch-volumes", Deadline: task.Slow, AfterScan: true, Run: n.scratchSweeper().Task()},
 		{Name: "dirty-bitmaps", Deadline: task.Slow, AfterScan: true, Run: n.Bitmaps.Run},

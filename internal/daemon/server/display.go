@@ -16,6 +16,7 @@ import (
 var displayRoutes = []string{
 	api.RouteVolumes, api.RouteVolume, api.RouteGuests, api.RouteGuestDirectory, api.RouteClusterGuests, api.RouteGuestSettings,
 	api.RouteGuestAddresses, api.RouteGuestResources, api.RouteSnapshots, api.RouteBackups, api.RouteBackupStatus,
+	api.RouteBackupSpace,
 	api.RouteBackupPolicies, api.RouteCapacity, api.RouteHA, api.RouteLock, api.RouteLocks, api.RouteAccess, api.RouteGrants,
 	api.RouteClusterSettings,
 }

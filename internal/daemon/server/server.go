@@ -54,6 +54,8 @@ type Options struct {
 		Policies(context.Context) ([]api.BackupPolicy, error)
 		Status(context.Context) ([]api.BackupStatus, error)
 	}
+	// BackupSpace measures the directories of the policies.
+	BackupSpace func(context.Context) ([]api.BackupSpace, error)
 	// BackupFiles reads the files in backups.
 	BackupFiles BackupFiles
 	// VolumeGroups lists the VGs with their LUNs.
@@ -158,6 +160,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteClusterSettings, AccessRead, func(r *http.Request) (any, error) { return s.ClusterSettings(r.Context()), nil }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteVolumeGroups, AccessRead, func(r *http.Request) (any, error) { return s.VolumeGroups(r.Context()) }},
+		{"GET " + api.RouteBackupSpace, AccessRead, func(r *http.Request) (any, error) { return s.BackupSpace(r.Context()) }},
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
 		{"GET " + api.RouteBackupStatus, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Status(r.Context()) }},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},

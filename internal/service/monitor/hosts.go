@@ -9,16 +9,13 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/clocks"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
-const (
-	// maxOffset is far more than time synchronization leaves, and less than what confuses schedules and notifications.
-	maxOffset = 30 * time.Second
-	// silencePatience exceeds the upgrade of a daemon, and the time in which sanlock notices a dead host.
-	silencePatience = 100 * time.Second
-)
+// silencePatience exceeds the upgrade of a daemon, and the time in which sanlock notices a dead host.
+const silencePatience = 100 * time.Second
 
 // otherHosts reports what a call to each other live host reveals.
 type otherHosts struct {
@@ -35,7 +32,7 @@ func (h *otherHosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	began := h.Uptime()
 	offsets, missing := h.Outages.Round(ctx, others)
 	for _, offset := range offsets {
-		if offset.Value > maxOffset {
+		if offset.Value > clocks.MaxOffset {
 			detail := "by about " + offset.Value.Round(time.Second).String()
 			all = append(all, alarm.Clocks.Raise(alarm.About{Objects: []string{h.Host, offset.Host}, Detail: detail}))
 		}

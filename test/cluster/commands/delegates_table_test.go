@@ -30,8 +30,8 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 	arguments = map[string]string{
 		"guest.pause": "guest", "guest.resume": "guest", "guest.start": "discard_saved guest on",
 		"guest.stop": "force guest timeout", "guest.reboot": "force guest timeout",
-		"snapshot.create": "description guest name", "snapshot.delete": "guest name", "snapshot.revert": "guest name",
-		"snapshot.rollback": "force guest keep_as name start timeout",
+		"snapshot.create": "description expires_in guest name", "snapshot.delete": "created expired guest name",
+		"snapshot.revert": "guest name", "snapshot.rollback": "force guest keep_as name start timeout",
 	}
 	roles = map[string]string{}
 	for kind := range arguments {
@@ -44,7 +44,7 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 		"guest":    "add-disk attach clone create delete detach import insert migrate move register rename reset-state resolve set unregister",
 		"ha":       "disable enable set",
 		"host":     "drain evacuate remove restore sync",
-		"snapshot": "repair",
+		"snapshot": "prune repair",
 		"vg":       "create evacuate extend grow reduce remove",
 		"volume":   "assign compact copy create delete erase export flatten import move prune pvmove relocate resize snapshot template",
 	} {
@@ -67,7 +67,7 @@ func rolesOfRoutes() map[string]string {
 			GET /v1/guests, GET /v1/guests/addresses, GET /v1/guests/directory, GET /v1/guests/settings, GET /v1/ha,
 			GET /v1/hosts, GET /v1/locks, GET /v1/locks/show, GET /v1/locks/stale, GET /v1/locks/where,
 			GET /v1/openapi.yaml, GET /v1/peers, GET /v1/selftest, GET /v1/snapshots, GET /v1/space, GET /v1/status,
-			GET /v1/version, GET /v1/vgs, GET /v1/volumes, GET /v1/volumes/show`,
+			GET /v1/backup/space, GET /v1/version, GET /v1/vgs, GET /v1/volumes, GET /v1/volumes/show`,
 		forNoDelegate: `GET /v1/backup/remotes, GET /v1/backups, GET /v1/check, GET /v1/check/alarms, GET /v1/cluster/commands,
 			GET /v1/handoff, GET /v1/hooks, GET /v1/hosts/history, GET /v1/notify, POST /v1/alarms/silence, POST /v1/alarms/unsilence,
 			POST /v1/backup/files/check, POST /v1/backup/files/close, POST /v1/backup/files/extract,

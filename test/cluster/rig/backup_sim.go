@@ -44,7 +44,10 @@ func WithBackupSim(t *testing.T, test func(*testing.T, *BackupSim), adapt ...fun
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &BackupSim{}
-		clock := func(_ *cluster.Host, d *deps.Deps) { d.Now = s.Now }
+		clock := func(_ *cluster.Host, d *deps.Deps) {
+			d.Now = s.Now
+			d.Clock.Now = s.Now
+		}
 		s.AdminSim = NewAdminSim(t, []string{"kvm-a", "kvm-b"}, append(adapt, clock)...)
 		s.B = s.Cluster.Hosts["kvm-b"]
 		s.SetClock(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))
@@ -80,6 +83,13 @@ func (s *BackupSim) After(d time.Duration) {
 		for _, h := range s.Live() {
 			h.Node().Backups().Wait()
 		}
+	}
+}
+
+// Expire lets the hosts delete what has expired, as far as they have the first turn.
+func (s *BackupSim) Expire() {
+	for _, h := range s.Live() {
+		h.Node().Expirer().Pass(ctx)
 	}
 }
 

@@ -87,6 +87,7 @@ func (k backupCreate) conclude(daemon context.Context, r *run, report job.Report
 	switch {
 	case err == nil:
 		k.remember(ctx, p)
+		backups.CancelDeletion(ctx, k.Deps, p.UUID)
 		backups.Review(ctx, k.Deps, p.Path)
 		if err := k.reportMissed(ctx, r, m); err != nil {
 			return err

@@ -45,6 +45,10 @@ func (k setter) explain(ctx context.Context, d *command.Description, p setPlan) 
 	if prunesSameBackups && keepsFewer(p.Old.Retention, p.New.Retention) {
 		d.Lose(o, "the backups that its new retention does not keep, at its next run")
 	}
+	endsSooner := p.New.KeepDeleted > 0 && (p.Old.KeepDeleted == 0 || p.New.KeepDeleted < p.Old.KeepDeleted)
+	if p.Old.Name != "" && endsSooner {
+		d.Lose(o, "its backups of the guests that were deleted more than "+api.FormatKeepDeleted(p.New)+" ago")
+	}
 	if p.Old.Name != "" && !prunesSameBackups {
 		api.Warn(ctx, api.WarnOther, "", "its backups in %s remain there, and it no longer prunes or verifies them", p.Old.Dir)
 	}
@@ -138,6 +142,7 @@ func settingsOf(p api.BackupPolicy) []setting {
 		{"schedule", p.Schedule},
 		{"time zone", p.TimeZone},
 		{"retention", api.FormatRetention(p.Retention)},
+		{"retention of deleted guests", api.FormatKeepDeleted(p)},
 		{"verification", p.Verify},
 		{"boot test", cmp.Or(p.Test, api.Never)},
 		{"compression", compression},

@@ -110,7 +110,7 @@ func (k setter) plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	if err := k.planCopy(ctx, &p, a, d); err != nil {
 		return command.Plan{}, err
 	}
-	if p.New.Retention == (api.Retention{}) {
+	if p.New.Retention == (api.Retention{}) && p.New.KeepDeleted == 0 {
 		api.Warn(ctx, api.WarnOther, "", "it has no retention rule, so it never removes a backup")
 	}
 	api.WarnAll(ctx, api.WarnOther, k.unknownGuests(ctx, a.Guests))
@@ -180,6 +180,7 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 	p.Weekly = *cmp.Or(a.Weekly, &p.Weekly)
 	p.Monthly = *cmp.Or(a.Monthly, &p.Monthly)
 	p.Yearly = *cmp.Or(a.Yearly, &p.Yearly)
+	p.KeepDeleted = *cmp.Or(a.KeepDeleted, &p.KeepDeleted)
 	p.Parallel = *cmp.Or(a.Parallel, &p.Parallel)
 	return p, nil
 }
@@ -194,7 +195,22 @@ func check(p api.BackupPolicy) error {
 		return refuse.BadRequest("unknown time zone %q; see %s", p.TimeZone, api.Advise("timedatectl list-timezones"))
 	}
 	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), api.CheckTags(p.Tags...),
-		retention.Check(p.Retention), refuse.InvalidBandwidth(p.Bandwidth))
+		retention.Check(p.Retention), refuse.InvalidBandwidth(p.Bandwidth), checkKeepDeleted(p.KeepDeleted))
+}
+
+// checkKeepDeleted requires a day, which also refuses a number of days in place of seconds.
+func checkKeepDeleted(seconds int64) error {
+	if seconds == 0 {
+		return nil
+	}
+	period, err := api.AgeOf("time to keep the backups of deleted guests", seconds)
+	if err != nil {
+		return err
+	}
+	if period < api.Day {
+		return refuse.BadRequest("cannot keep the backups of deleted guests for only %s; specify at least 1d", api.FormatPeriod(period))
+	}
+	return nil
 }
 
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {

@@ -118,6 +118,9 @@ func (k restorer) Install(ctx context.Context, w activation.Owner, p plan) (newv
 	if !p.restoresGuest() {
 		return nil, nil
 	}
+	if !p.New {
+		backups.CancelDeletion(ctx, k.Deps, p.UUID)
+	}
 	if p.copiesNothing() {
 		return k.installKept(ctx, w, p)
 	}

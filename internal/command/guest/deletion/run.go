@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
@@ -25,6 +26,7 @@ import (
 //  3. Finish has a job zero the volumes if that is wanted, and removes them.
 //  4. It turns the volumes that stay into ordinary ones.
 //  5. It removes the definitions on all hosts, and last the record.
+//  6. It records the deletion for the backups of the guest. Without that, they never expire.
 //
 // Commit point: step 2. Before it, a failure leaves the guest as it was. Afterwards, the command only rolls forward.
 //
@@ -183,7 +185,7 @@ func (k deleter) progressByRecord(ctx context.Context, key string, p plan, start
 	return uncommitted, err
 }
 
-// finish does steps 3 to 5. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
+// finish does steps 3 to 6. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
 func (k deleter) finish(ctx context.Context, r *run) error {
 	ctx = inventory.IgnoreOtherCommands(ctx)
 	p := r.Plan
@@ -210,6 +212,7 @@ func (k deleter) finish(ctx context.Context, r *run) error {
 		return kind.Failed("the deletion of guest %s is incomplete: %v; to finish it, repeat the command on any host", p.Guest, err)
 	}
 
+	backups.RecordDeletion(ctx, k.Deps, r.Key, p.Guest, p.UUID)
 	api.WarnMissed(ctx, missed, "it removes its copy of the guest when it can")
 	result := p.result()
 	result.NotReached = slices.Sorted(maps.Keys(missed))

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/access"
+	"virtlvm/internal/cluster/clocks"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/needs"
@@ -85,6 +86,7 @@ type Deps struct {
 	// Settings keeps those of the cluster.
 	Settings *settings.Keeper
 	Now      func() time.Time
+	Clock    clocks.Guard
 	Files    *hostfile.FS
 	// FileDirs returns the configured directories in which users other than root may read and create image files.
 	FileDirs func() []string

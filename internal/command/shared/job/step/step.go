@@ -73,7 +73,7 @@ func parse(args []string) (step, error) {
 		"test-backup": &BootBackup{}, "manifest": &checkManifest{}, "v2v": &convertGuest{}, "flatten": &flatten{}, "unpack": &Unpack{},
 		"copy-backups": &CopyBackups{}, "verify-copies": &VerifyCopies{}, "browse-backup": &BrowseBackup{}, "read-files": &readFiles{},
 		"copy-image": &copyImage{}, "compare-image": &compareImage{}, "convert-disk": &convertDisk{}, "compare-disk": &compareDisk{},
-		"side-by-side": &lanes{},
+		"side-by-side": &lanes{}, "remove-copies": &removeCopies{},
 	}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])
