@@ -212,7 +212,7 @@ func forBackups() []Guide {
 		Page: "back-up-guests",
 		Parts: []Part{{
 			Name:     "schedule_backups",
-			Sections: []string{"Set a policy", "Check the results", "Remove old backups"},
+			Sections: []string{"Set a policy", "Check the results", "Remove old backups", "Watch the space"},
 			Before:   map[string]string{"backup delete": "backup"},
 		}, {
 			Name:     "back_up_guests",
