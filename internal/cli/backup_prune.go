@@ -96,8 +96,9 @@ func (p *program) backupDeleteCommand() *cli.Command {
 			valueFlag("remote", "With --all, remove those in `REMOTE` instead", ""),
 			yesFlag(),
 		),
-		prepare: prepareDirOrRemote,
-		run:     p.deleteBackups,
+		prepare:  prepareDirOrRemote,
+		verbatim: true, // with --all, a UUID must not become a name, which several guests may have had
+		run:      p.deleteBackups,
 	}.command()
 }
 
@@ -112,6 +113,11 @@ func (p *program) deleteBackups(c *cli.Context, args []string) error {
 	if a.All {
 		question := "Delete all backups of guest " + a.Guest + after(" in ", cmp.Or(a.Remote, a.Dir)) + "?"
 		return p.submitLoss(c, api.KindBackupDelete, a, a.Guest, question)
+	}
+	var err error
+	a.Guest, err = resolveGuest(c, a.Guest)
+	if err != nil {
+		return err
 	}
 	what := "backup " + a.Backup + " of guest " + a.Guest
 	if a.Dependents {

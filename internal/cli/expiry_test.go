@@ -27,6 +27,16 @@ func TestAgesAndSelectionsReachTheDaemon(t *testing.T) {
 	}
 }
 
+func TestDeletionOfAllBackupsKeepsAUUID(t *testing.T) {
+	const uuid = "00000000-0000-4000-8000-000000000001"
+	f := newFakeCluster(t)
+	f.respond(api.RouteGuestDirectory, api.GuestDirectory{Guests: []api.GuestEntry{{Name: "web1", UUID: uuid}}})
+	succeed(t, "backup delete --detach --all "+uuid)
+	assert.Contains(t, f.lastRequest(), `"guest":"`+uuid)
+	succeed(t, "backup delete --detach "+uuid+" b1")
+	assert.Contains(t, f.lastRequest(), `"guest":"web1"`)
+}
+
 func TestDoubtfulDeletionsAreRefused(t *testing.T) {
 	f := newFakeCluster(t)
 	f.respond(api.RouteClusterGuests, guestsToSelect())

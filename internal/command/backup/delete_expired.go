@@ -90,8 +90,8 @@ func (k deleter) checkGone(ctx context.Context, e expiry) error {
 		return refuse.InUse("%s has the deleted guest %s again, so its backups stay", all.Copies[0].Host, e.deletion().Name)
 	}
 	if len(all.Down) > 0 {
-		return refuse.InUse("%s is down and may define the deleted guest %s, so its backups stay; start that host or, if it is gone, run %s",
-			all.Down[0], e.deletion().Name, api.Advise("virtlvm host remove %s", all.Down[0]))
+		return refuse.InUse("%s is down and may define the deleted guest %s, so its backups stay; "+
+			"start that host or, if it is gone, run %s", all.Down[0], e.deletion().Name, api.Advise("virtlvm host remove %s", all.Down[0]))
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (k creation) setExpiry(ctx context.Context, guest *subject, args api.Snapsh
 func (s *subject) putExpiries() error {
 	stored, err := record.SnapshotExpiries.Read(s.record.Record)
 	if err != nil && s.newExpiry == nil {
-		return nil
+		return nil //nolint:nilerr // the other commands must go on working
 	}
 	if err != nil {
 		return err

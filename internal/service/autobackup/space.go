@@ -62,7 +62,7 @@ func (s *Space) Pass(ctx context.Context) {
 		tolerate.Log(ctx, "measure the backup directories", err) // the scheduler raises an alarm
 		return
 	}
-	s.survey(ctx, stored)
+	s.publish(s.survey(ctx, stored))
 }
 
 // Query answers api.RouteBackupSpace.
@@ -73,7 +73,11 @@ func (s *Space) Query(ctx context.Context) ([]api.BackupSpace, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return s.survey(ctx, stored), nil
+	found := s.survey(ctx, stored)
+	if ctx.Err() == nil { // a directory that is too large for a query is still measured by the passes
+		s.publish(found)
+	}
+	return found.dirs, nil
 }
 
 // Last returns the latest result of a pass or a query. It must not be modified.
@@ -83,7 +87,14 @@ func (s *Space) Last() []api.BackupSpace {
 	return s.last
 }
 
-func (s *Space) survey(ctx context.Context, stored policy.Document) []api.BackupSpace {
+// survey is the space of all directories.
+type survey struct {
+	measured map[string]measurement // by directory
+	dirs     []api.BackupSpace
+	problems []*alarm.Problem
+}
+
+func (s *Space) survey(ctx context.Context, stored policy.Document) survey {
 	mounts := map[string]string{}
 	for _, p := range stored.Policies {
 		mounts[p.Dir] = cmp.Or(mounts[p.Dir], p.Mount)
@@ -112,13 +123,15 @@ func (s *Space) survey(ctx context.Context, stored policy.Document) []api.Backup
 			problems = append(problems, alarm.BackupSpace.Raise(alarm.About{Name: all[i].Dir, Detail: detail}))
 		}
 	}
+	return survey{measured: measured, dirs: all, problems: problems}
+}
 
+func (s *Space) publish(found survey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.measured = measured
-	s.last = all
-	s.Health.Set(topicSpace, problems...)
-	return all
+	s.measured = found.measured
+	s.last = found.dirs
+	s.Health.Set(topicSpace, found.problems...)
 }
 
 // measure keeps the previous figures of a directory that it cannot read, so that an outage ends no alarm.

@@ -137,8 +137,8 @@ func TestExpiryDoesNotPassToALaterSnapshotWithTheName(t *testing.T) {
 
 		s.Offset.Add(int64(8 * api.Day))
 		s.Expire()
-		late := s.Submit("kvm-a", api.KindSnapshotDelete, api.SnapshotDeleteArgs{Guest: "vm1", Name: "patch", Created: earlier.Created.Add(-1)})
-		assert.Contains(t, late.Error, "created at another time")
+		late := api.SnapshotDeleteArgs{Guest: "vm1", Name: "patch", Created: earlier.Created.Add(-1)}
+		assert.Contains(t, s.Submit("kvm-a", api.KindSnapshotDelete, late).Error, "created at another time")
 		assert.Equal(t, []string{"patch"}, snapshotNames(s))
 	})
 }
