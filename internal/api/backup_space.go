@@ -21,7 +21,7 @@ type BackupSpace struct {
 	Measured time.Time `json:"measured,omitzero"` // absent if there are no figures
 	// Problem is why the figures are missing or outdated.
 	Problem string `json:"problem,omitempty"`
-	Used    int64  `json:"used"` // by all its backups, including manual ones
+	Used    int64  `json:"used"` // bytes, of all its backups, including manual ones
 	// Low means that the file system lacks room for three runs of all policies that use it.
 	Low      bool          `json:"low,omitempty"`
 	Policies []PolicySpace `json:"policies"`
@@ -31,16 +31,16 @@ type BackupSpace struct {
 // PolicySpace is the part of one policy in a BackupSpace.
 type PolicySpace struct {
 	Policy  string `json:"policy"`
-	Used    int64  `json:"used"`
-	NextRun int64  `json:"next_run"` // the estimate of what a run adds, before its prune
+	Used    int64  `json:"used"`     // bytes
+	NextRun int64  `json:"next_run"` // the estimated bytes that a run adds, before its prune
 }
 
 // GuestSpace is the part of one guest in a BackupSpace.
 type GuestSpace struct {
 	Guest   string    `json:"guest"` // its name in its latest backup
 	UUID    string    `json:"uuid,omitempty"`
-	Backups int       `json:"backups"` // their number
-	Used    int64     `json:"used"`
+	Backups int       `json:"backups"`          // their number
+	Used    int64     `json:"used"`             // bytes
 	Deleted time.Time `json:"deleted,omitzero"` // when the guest was deleted, if it was
 }
 

@@ -33,7 +33,8 @@ type GuestSnapshotArgs struct {
 type SnapshotDeleteArgs struct {
 	Guest string `json:"guest"`
 	Name  string `json:"name,omitempty"` // required
-	// Created, if set, refuses a snapshot with that name from another time.
+	// Created is for a snapshot that was selected by its age. It refuses one from another time, and one that contains a disk which
+	// the guest no longer has.
 	Created time.Time `json:"created,omitzero"`
 	// Expired refuses a snapshot that has not expired, or that contains a disk which the guest no longer has.
 	Expired bool `json:"expired,omitempty"`

@@ -78,7 +78,7 @@ func (c Checker) selectBackups(ctx context.Context, policy Retention) (s selecti
 		}
 	}
 	s.freezeBranches(ctx)
-	for _, id := range policy.Delete {
+	for _, id := range slices.Backward(policy.Delete) { // the latest has the reason for those that it depends on
 		if errors.Is(s.damage[id], errNewer) {
 			return s, s.damage[id]
 		} else if why := s.stays[id]; why != "" {

@@ -58,10 +58,18 @@ func (k deletion) checkSelected(ctx context.Context, guest *subject, args api.Sn
 		return api.Errorf(api.KindNotFound, "snapshot %q of guest %s was created at another time; see %s",
 			snap.Name, guest.Guest, api.Advise("virtlvm snapshot list %s", guest.Guest))
 	}
-	if !args.Expired {
-		return nil
+	if args.Expired {
+		if err := k.checkExpired(ctx, guest, snap); err != nil {
+			return err
+		}
 	}
+	if args.Expired || !args.Created.IsZero() {
+		return guest.checkExpendable(snap)
+	}
+	return nil
+}
 
+func (k deletion) checkExpired(ctx context.Context, guest *subject, snap *chain.Snapshot) error {
 	clock, err := k.Clock.Read(ctx)
 	if err != nil {
 		return err
@@ -71,7 +79,7 @@ func (k deletion) checkSelected(ctx context.Context, guest *subject, args api.Sn
 		return refuse.InUse("snapshot %q of guest %s has not expired; see %s",
 			snap.Name, guest.Guest, api.Advise("virtlvm snapshot list %s", guest.Guest))
 	}
-	return guest.checkExpendable(snap)
+	return nil
 }
 
 // checkExpendable refuses to delete a snapshot that nobody has named if it has a former disk of the guest.

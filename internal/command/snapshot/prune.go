@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -15,7 +16,7 @@ import (
 )
 
 // pruning is snapshot.prune. It runs a snapshot.delete for each old snapshot of a guest, oldest first, and ends at the first
-// that fails. Each of them has its own commit point and recovery, and runs on the guest's host.
+// that fails. Each of them has its own commit point and recovery.
 type pruning struct{ sequence.Runner }
 
 // prunePlan is the stored plan.
@@ -30,6 +31,7 @@ type pruneRun = kind.Run[prunePlan]
 
 func (k pruning) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.SnapshotPruneArgs, prunePlan]{
+		Place:     k.place,
 		Plan:      k.plan,
 		Explain:   k.explain,
 		Work:      kind.Always(sequence.Work(k.Runner, k.finish)),
@@ -38,19 +40,43 @@ func (k pruning) declare() command.Kind {
 	})
 }
 
-func (k pruning) plan(ctx context.Context, args api.SnapshotPruneArgs) (command.Plan, error) {
+// load reads the guest from its record alone, and reports whether the clock shows any snapshot as old.
+func (k pruning) load(ctx context.Context, args api.SnapshotPruneArgs) (guest *subject, hasOld bool, _ error) {
 	age, err := api.AgeOf("age", args.OlderThan)
 	if err != nil {
-		return command.Plan{}, err
+		return nil, false, err
 	}
-	guest, err := base{k.Deps}.loadFromAnyHost(ctx, args.Guest)
+	guest, err = base{k.Deps}.loadFromAnyHost(ctx, args.Guest)
+	if err != nil {
+		return nil, false, err
+	}
+	return guest, slices.ContainsFunc(guest.Snapshots, func(snap chain.Snapshot) bool { return k.Now().Sub(snap.Created) > age }), nil
+}
+
+// place needs the guest's host only if there is something to delete, so that a selection of all guests fails for no other.
+func (k pruning) place(ctx context.Context, args api.SnapshotPruneArgs) (string, error) {
+	_, hasOld, err := k.load(ctx, args)
+	if err != nil || !hasOld {
+		return "", err
+	}
+	return k.Lookup().Place(ctx, args.Guest)
+}
+
+func (k pruning) plan(ctx context.Context, args api.SnapshotPruneArgs) (command.Plan, error) {
+	guest, hasOld, err := k.load(ctx, args)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	plan := prunePlan{SnapshotPruneArgs: args, subject: guest}
-	plan.Deletions, err = k.deletions(ctx, guest, age)
-	if err != nil {
-		return command.Plan{}, err
+	plan := prunePlan{SnapshotPruneArgs: args}
+	if hasOld {
+		plan.subject, err = base{k.Deps}.find(ctx, args.Guest) // the record may not have the guest's present disks
+		if err != nil {
+			return command.Plan{}, err
+		}
+		plan.Deletions, err = k.deletions(ctx, plan.subject, plan.age())
+		if err != nil {
+			return command.Plan{}, err
+		}
 	}
 	if len(plan.Deletions) > 0 {
 		if _, err := k.Commands().Preview(ctx, plan.step(0)); err != nil {
@@ -65,9 +91,6 @@ func (k pruning) plan(ctx context.Context, args api.SnapshotPruneArgs) (command.
 
 // deletions selects the snapshots that are older than an age, and warns of those among them that stay.
 func (k pruning) deletions(ctx context.Context, guest *subject, age time.Duration) ([]api.SnapshotDeleteArgs, error) {
-	if len(guest.Snapshots) == 0 {
-		return nil, nil
-	}
 	clock, err := k.Clock.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -101,6 +124,8 @@ func (s *subject) reasonToKeep(snap *chain.Snapshot, clock clocks.Reading, age t
 	}
 	return ""
 }
+
+func (p prunePlan) age() time.Duration { return time.Duration(p.OlderThan) * time.Second }
 
 func (p prunePlan) step(n int) api.CommandRequest {
 	return command.NewRequest(api.KindSnapshotDelete, "", p.Deletions[n])
@@ -158,7 +183,7 @@ func conclude(r *pruneRun, steps []command.Child, obstacle api.Text) error {
 	}
 
 	r.SetResult(result)
-	age := api.FormatPeriod(time.Duration(p.OlderThan) * time.Second)
+	age := api.FormatPeriod(p.age())
 	summary := fmt.Sprintf("deleted snapshots of guest %s that were older than %s: %d", p.Guest, age, len(result.Deleted))
 	return kind.DoneWith(append([]api.Text{{Message: summary}}, lines...)...)
 }

@@ -3,6 +3,7 @@ package volume
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
@@ -145,37 +147,51 @@ func TestExpiryDoesNotPassToALaterSnapshotWithTheName(t *testing.T) {
 
 func TestExpiryWaitsForAReaderAndThenRaisesAnAlarm(t *testing.T) {
 	suite.Ordinary(t)
-	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-		s.AddGuest(1)
-		s.StartOn(s.A)
-		expiring(s, "patch", week)
-		engine := s.B.Node().Deps().Engine
-		clone := activation.Owner{Key: "clone"}
-		_, err := engine.Acquire(t.Context(), clone, "vg_san/vm1", model.RoleBacking)
-		require.NoError(t, err)
-		leave, _ := s.B.Node().Commands().Adopt(t.Context(), clone.Key)
-
-		var later time.Duration
-		expirer := s.A.Node().Expirer()
-		uptime := expirer.Clock.Uptime
-		expirer.Clock.Uptime = func() time.Duration { return uptime() + later }
-		problems := func() string { return fmt.Sprint(s.A.Engine().Reporter.Health.Problems()) }
-		s.Offset.Add(int64(8 * api.Day))
-		expirer.Pass(t.Context())
-		require.Len(t, s.ListedSnapshots(s.A), 1)
-		assert.Empty(t, s.ListedSnapshots(s.A)[0].Problem, "no deletion is left unfinished")
-		assert.NotContains(t, problems(), "expired")
-		later += expire.Patience
-		expirer.Pass(t.Context())
-		assert.Contains(t, problems(), "the expired snapshots of guest vm1 cannot be deleted")
-
-		require.NoError(t, engine.ReleaseHolds(t.Context(), clone.Key))
-		leave()
-		later += expire.Patience
-		expirer.Pass(t.Context())
-		assert.Empty(t, snapshotNames(s))
-		assert.NotContains(t, problems(), "expired")
+	t.Run("beside the running guest", func(t *testing.T) {
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			s.AddGuest(1)
+			expiring(s, "patch", week)
+			s.StartOn(s.A)
+			expireBesideReader(t, s, s.A)
+		})
 	})
+	t.Run("on another host", func(t *testing.T) {
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			s.AddGuest(1)
+			expiring(s, "patch", week)
+			expireBesideReader(t, s, s.B)
+		})
+	})
+}
+
+// expireBesideReader has kvm-a expire the snapshot of vm1 while a host holds its layer, as a clone does.
+func expireBesideReader(t *testing.T, s *rig.BackupSim, reader *cluster.Host) {
+	engine := reader.Node().Deps().Engine
+	clone := activation.Owner{Key: "clone"}
+	leave, _ := reader.Node().Commands().Adopt(t.Context(), clone.Key)
+	_, err := engine.Acquire(t.Context(), clone, "vg_san/vm1", model.RoleBacking)
+	require.NoError(t, err)
+
+	var later time.Duration
+	expirer := s.A.Node().Expirer()
+	uptime := expirer.Clock.Uptime
+	expirer.Clock.Uptime = func() time.Duration { return uptime() + later }
+	problems := func() string { return fmt.Sprint(s.A.Engine().Reporter.Health.Problems()) }
+	s.Offset.Add(int64(8 * api.Day))
+	expirer.Pass(t.Context())
+	require.Len(t, s.ListedSnapshots(s.A), 1)
+	assert.Empty(t, s.ListedSnapshots(s.A)[0].Problem, "no deletion is left unfinished")
+	assert.NotContains(t, problems(), "expired")
+	later += expire.Patience
+	expirer.Pass(t.Context())
+	assert.Contains(t, problems(), "the expired snapshots of guest vm1 cannot be deleted")
+
+	require.NoError(t, engine.ReleaseHolds(t.Context(), clone.Key))
+	leave()
+	later += expire.Patience
+	expirer.Pass(t.Context())
+	assert.Empty(t, snapshotNames(s))
+	assert.NotContains(t, problems(), "expired")
 }
 
 func TestExpirySparesWhatUndoingARestoreNeeds(t *testing.T) {
@@ -189,6 +205,8 @@ func TestExpirySparesWhatUndoingARestoreNeeds(t *testing.T) {
 		s.Expire()
 		pruned := s.Must(api.KindSnapshotPrune, api.SnapshotPruneArgs{Guest: "vm1", OlderThan: week})
 		assert.Contains(t, pruned.Outcome, "detached or replaced")
+		byAge := api.SnapshotDeleteArgs{Guest: "vm1", Name: "patch", Created: s.ListedSnapshots(s.A)[0].Created}
+		assert.Contains(t, s.Submit("kvm-a", api.KindSnapshotDelete, byAge).Error, "detached or replaced")
 		assert.Equal(t, []string{"patch"}, snapshotNames(s))
 	})
 }
@@ -224,5 +242,22 @@ func TestPruneDeletesOnlyTheOldSnapshots(t *testing.T) {
 			assert.Contains(t, c.Outcome, `snapshot "audit" stays, because it expires only at`)
 		}
 		assert.Equal(t, []string{"audit", "today"}, snapshotNames(s))
+	})
+}
+
+func TestAlarmAboutOldSnapshotsNamesTheirDeletion(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		expiring(s, "forgotten", 0)
+		expiring(s, "audit", 52*week)
+		s.Offset.Add(int64(15 * api.Day))
+		time.Sleep(3 * time.Minute)
+
+		alarms, _ := s.A.Node().Monitored()
+		i := slices.IndexFunc(alarms, func(a api.Alarm) bool { return a.Key == "snapshot/vm1" })
+		require.GreaterOrEqual(t, i, 0, alarms)
+		assert.Equal(t, []string{"forgotten"}, alarms[i].Causes[alarm.OldSnapshot.Cause])
+		assert.Contains(t, alarms[i].Remedy, "'virtlvm snapshot delete vm1 --older-than 14d'")
 	})
 }
