@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -16,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/config/parse"
 )
 
 // policy is virtlvm_backup_policy.
@@ -37,6 +39,7 @@ type policy struct {
 	KeepWeekly    types.Int64  `tfsdk:"keep_weekly"`
 	KeepMonthly   types.Int64  `tfsdk:"keep_monthly"`
 	KeepYearly    types.Int64  `tfsdk:"keep_yearly"`
+	KeepDeleted   types.String `tfsdk:"keep_deleted"`
 	Parallel      types.Int64  `tfsdk:"parallel"`
 	Bandwidth     types.Int64  `tfsdk:"bandwidth"`
 	Compress      types.Bool   `tfsdk:"compress"`
@@ -90,6 +93,10 @@ func (policies) schema() schema.Schema {
 		"operator_backups": schema.Int64Attribute{
 			Optional: true, Validators: between(0, 100), Description: "The backups that operators may take between two scheduled ones.",
 		},
+		"keep_deleted": schema.StringAttribute{
+			Optional: true, Validators: checked(checkAge),
+			Description: "The time for which it keeps its backups of a deleted guest, such as `90d`. By default, they stay.",
+		},
 		"chain_days": schema.Int64Attribute{
 			Optional: true, Validators: between(1, 3650), Description: "The age at which a remote chain ends.",
 		},
@@ -106,6 +113,17 @@ func checkEvent(event string) error {
 		return fmt.Errorf("specify the schedule as %q, and any zone as time_zone", cmp.Or(plain, api.Never))
 	}
 	return nil
+}
+
+func checkAge(text string) error {
+	_, err := parse.Age(text)
+	return err
+}
+
+// keepDeleted returns that setting in seconds, or 0 if it has none.
+func (m policy) keepDeleted() int64 {
+	age, _ := parse.Age(m.KeepDeleted.ValueString()) //nolint:errcheck // checkAge has refused anything but a null or unknown value
+	return int64(age / time.Second)
 }
 
 func (m policy) args() api.BackupPolicySetArgs {
@@ -125,6 +143,9 @@ func (m policy) args() api.BackupPolicySetArgs {
 	if m.Guests.IsNull() && m.Tags.IsNull() {
 		a.Guests = []string{"*"}
 	}
+	if !m.KeepDeleted.IsNull() { // release 0.6.0 refuses the argument
+		a.KeepDeleted = new(m.keepDeleted())
+	}
 	if !m.CopyTo.IsNull() {
 		a.Unencrypted = m.Unencrypted.ValueBool()
 		a.CopyBandwidth, a.ChainDays = new(m.CopyBandwidth.ValueInt64()), new(cmp.Or(intOf(m.ChainDays), api.DefaultChainDays))
@@ -140,6 +161,9 @@ func (m policy) argsAfter(prior policy) api.BackupPolicySetArgs {
 	}
 	if m.OperatorBackups.IsNull() && !prior.OperatorBackups.IsNull() {
 		a.OperatorBackups = new(0)
+	}
+	if !prior.KeepDeleted.IsNull() {
+		a.KeepDeleted = new(m.keepDeleted())
 	}
 	return a
 }
@@ -282,6 +306,9 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	}
 	if !m.Compress.IsNull() {
 		m.Compress = types.BoolValue(p.Compress)
+	}
+	if m.keepDeleted() != p.KeepDeleted { // otherwise the configuration's spelling stays
+		m.KeepDeleted = text(m.KeepDeleted, api.FormatKeepDeleted(p))
 	}
 	count := func(n int) types.Int64 { return types.Int64Value(int64(n)) }
 	m.Name, m.TimeZone = types.StringValue(p.Name), types.StringValue(p.TimeZone)

@@ -41,6 +41,8 @@ type BackupPolicy struct {
 	Bandwidth int64     `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	Created   time.Time `json:"created,omitzero"`    // it prunes no earlier backup
 	Compress  bool      `json:"compress,omitempty"`
+	// KeepDeleted is the time in seconds for which it keeps its backups of a deleted guest. Without one, they stay.
+	KeepDeleted int64 `json:"keep_deleted,omitempty"`
 	// OperatorBackups is the number of backups that operators may take of a guest between two of the policy's own. A prune of the
 	// policy keeps that many of the latest.
 	OperatorBackups int `json:"operator_backups,omitempty"`
@@ -112,6 +114,7 @@ type BackupPolicySetArgs struct {
 	Unencrypted   bool      `json:"unencrypted,omitempty"`    // allow a copy_to that is neither a path nor encrypted
 	Resume        bool      `json:"resume,omitempty"`         // give a restored policy its schedules back
 	Compress      *bool     `json:"compress,omitempty"`       // for a new policy, true by default if all hosts support it
+	KeepDeleted   *int64    `json:"keep_deleted,omitempty"`   // seconds, at least a day; 0, the default, is unlimited
 
 	TestRemote      string `json:"test_remote,omitempty"`      // when the backups in the remote are booted; "never" by default
 	OperatorBackups *int   `json:"operator_backups,omitempty"` // that operators may take between two scheduled ones; 0 by default

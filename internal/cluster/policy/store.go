@@ -86,8 +86,10 @@ func decode(r record.Record) (Document, error) {
 	known.addTo(d)
 	results, offsiteErr := offsiteSection.Read(r)
 	results.addTo(*d)
+	deleted, deletionsErr := deletionsSection.Read(r)
+	deleted.addTo(d)
 	d.Volume = r.Volume
-	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr, remotesErr, offsiteErr)
+	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr, remotesErr, offsiteErr, deletionsErr)
 }
 
 // Update changes the document under the record's lock. A missing record is created in one of
@@ -107,6 +109,9 @@ func (s Store) Update(ctx context.Context, w activation.Owner, vgs []string, cha
 			return err
 		}
 		if err := offsiteSection.Put(wr, offsiteOf(d)); err != nil {
+			return err
+		}
+		if err := deletionsSection.Put(wr, deletionsOf(d)); err != nil {
 			return err
 		}
 		return section.Save(ctx, wr, &d)

@@ -56,6 +56,8 @@ type Options struct {
 		Policies(context.Context) ([]api.BackupPolicy, error)
 		Query(context.Context, api.BackupStatusQuery) ([]api.BackupStatus, error)
 	}
+	// BackupSpace measures the directories of the policies.
+	BackupSpace func(context.Context) ([]api.BackupSpace, error)
 	// BackupFiles reads the files in backups.
 	BackupFiles BackupFiles
 	// VolumeGroups lists the VGs with their LUNs.
@@ -161,6 +163,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteClusterSettings, AccessRead, func(r *http.Request) (any, error) { return s.ClusterSettings(r.Context()), nil }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteVolumeGroups, AccessRead, func(r *http.Request) (any, error) { return s.VolumeGroups(r.Context()) }},
+		{"GET " + api.RouteBackupSpace, AccessRead, func(r *http.Request) (any, error) { return s.BackupSpace(r.Context()) }},
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
 		{"GET " + api.RouteBackupStatus, AccessRead, s.backupStatus},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},
