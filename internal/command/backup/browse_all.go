@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -30,13 +31,13 @@ func BrowseAll(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Ba
 	return all, failed
 }
 
-// describeSteadily does not take the files that a prune is changing for damage.
+// describeSteadily does not take the files that a prune is changing for damage. It does not mark deleted guests.
 func describeSteadily(ctx context.Context, r backupdir.Repo) ([]api.Backup, error) {
 	ids, err := r.IDs(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, err := describe(ctx, r, ids)
+	found, err := describe(ctx, r, ids, policy.Document{})
 	if err != nil || !slices.ContainsFunc(found, func(b api.Backup) bool { return b.Problem != "" }) {
 		return found, err
 	}
@@ -48,5 +49,5 @@ func describeSteadily(ctx context.Context, r backupdir.Repo) ([]api.Backup, erro
 	if err != nil {
 		return nil, err
 	}
-	return describe(ctx, r, ids)
+	return describe(ctx, r, ids, policy.Document{})
 }
