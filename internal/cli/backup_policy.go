@@ -47,13 +47,16 @@ func (p *program) policySetCommand() *cli.Command {
 			valueFlag("copy-to", "Upload each backup to `REMOTE`; an empty one ends that", ""),
 			unencryptedFlag(),
 			valueFlag("copy-bandwidth", "Limit each upload to `RATE`", "as for --bandwidth"),
+			valueFlag("test-remote", "Download and boot the latest off-site backup of each guest at `CALENDAR`", api.Never),
+			valueFlag("operator-backups", "Let operators take `NUMBER` backups of a guest between two scheduled ones", "0"),
 			valueFlag("chain-days", "Begin a new chain in the remote after `NUMBER` days", strconv.Itoa(api.DefaultChainDays)),
 			boolFlag("resume", "Give the policy its schedules back after a cluster restore"),
 			valueFlag("time-zone", "`ZONE` of the schedules and rules, such as Europe/Berlin", "that of the host"),
+			valueFlag("keep-deleted", "Remove its backups of a guest whose deletion has reached `AGE`, such as 90d", unlimited),
 			valueFlag("parallel", "Run at most `NUMBER` backups at a time on each host", "2"),
 		}, retentionFlags()...)...),
 		prepare: func(c *cli.Context) error {
-			for _, name := range []string{"schedule", "verify", "test", "time-zone"} {
+			for _, name := range []string{"schedule", "verify", "test", "test-remote", "time-zone"} {
 				if c.IsSet(name) && strings.TrimSpace(c.String(name)) == "" {
 					return misuse(c, "--%s must not be empty", name)
 				}
@@ -84,6 +87,11 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	case c.IsSet("no-compress"):
 		a.Compress = new(!c.Bool("no-compress"))
 	}
+	a.TestRemote = c.String("test-remote")
+	a.OperatorBackups, err = optionalNumber(c, "operator-backups")
+	if err != nil {
+		return err
+	}
 	a.Unencrypted = c.Bool("unencrypted")
 	if c.IsSet("copy-to") {
 		a.CopyTo = new(c.String("copy-to"))
@@ -107,6 +115,10 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 		a.Except = new(listOption(c, "except"))
 	}
 	if a.Parallel, err = optionalNumber(c, "parallel"); err != nil {
+		return err
+	}
+	a.KeepDeleted, err = keepDeletedOption(c)
+	if err != nil {
 		return err
 	}
 	return p.submit(c, api.KindBackupPolicySet, a)
@@ -144,16 +156,22 @@ func (p *program) policyListCommand() *cli.Command {
 	return spec{
 		name:    "backup policy list",
 		summary: "List the backup policies",
-		text:    "Every host has the same policies. For their results, see `virtlvm backup status`.",
+		text: "Every host has the same policies. USED is the size of a policy's backups, and FREE the room in its directory. For " +
+			"their results, see `virtlvm backup status`.",
 		example: "virtlvm backup policy list",
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "backup policies", (*client.Client).BackupPolicies, func(all []api.BackupPolicy) error {
-				return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP|COPY TO", collect(all, func(b api.BackupPolicy) []string {
-					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, api.FormatRetention(b.Retention), b.CopyTo}
-				}))
+				return p.policies(all, spaceOfPolicies(c))
 			})
 		},
 	}.command()
+}
+
+func (p *program) policies(all []api.BackupPolicy, space map[string]policySpace) error {
+	return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP|COPY TO|USED?|FREE?", collect(all, func(b api.BackupPolicy) []string {
+		its := space[b.Name]
+		return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, api.FormatRetention(b.Retention), b.CopyTo, its.used(), its.free()}
+	}))
 }
 
 func policyGuests(b api.BackupPolicy) string {
@@ -185,12 +203,12 @@ func (p *program) policyShowCommand() *cli.Command {
 					return all[i], nil
 				}
 				return api.BackupPolicy{}, cmp.Or(err, api.NoBackupPolicy(args[0]))
-			}, p.policy)
+			}, func(b api.BackupPolicy) error { return p.policy(b, spaceOfPolicies(c)[b.Name]) })
 		},
 	}.command()
 }
 
-func (p *program) policy(b api.BackupPolicy) error {
+func (p *program) policy(b api.BackupPolicy, space policySpace) error {
 	compression := "none"
 	if b.Compress {
 		compression = "zstd"
@@ -211,6 +229,8 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"compress", compression},
 		{"time zone", b.TimeZone},
 		{"keep", api.FormatRetention(b.Retention)},
+		{"deleted", keptDeleted(b)},
+		{"space", space.String()},
 		{"parallel", strconv.Itoa(b.Parallel)},
 	} {
 		p.field(f[0], cell(f[1]))
@@ -221,6 +241,10 @@ func (p *program) policy(b api.BackupPolicy) error {
 			text += fmt.Sprint(", at ", b.CopyBandwidth, " MiB/s")
 		}
 		p.field("copy to", cell(text))
+		p.field("test copy", cmp.Or(b.TestRemote, api.Never))
+	}
+	if b.OperatorBackups > 0 {
+		p.field("operators", fmt.Sprint("backups between two scheduled ones: ", b.OperatorBackups))
 	}
 	if b.Resume != nil {
 		p.field("suspended", cell("--resume restores the schedule "+b.Resume.Schedule))

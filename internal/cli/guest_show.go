@@ -57,6 +57,7 @@ func (p *program) guest(g guestDetails) error {
 	if g.Settings != nil {
 		p.settings(*g.Settings)
 	}
+	p.driveTemplates(g.Drives)
 	p.rules(g)
 	p.protection(g)
 	p.copies(g.Drives)
@@ -105,6 +106,9 @@ func (p *program) drives(drives []api.GuestDrive) error {
 	}
 	p.printf("\n")
 	return p.table("DISK|TYPE|SOURCE|FORMAT|SIZE|ALLOCATED|USED", collect(drives, func(d api.GuestDrive) []string {
+		if d.Encrypted {
+			d.Format += ", encrypted"
+		}
 		return []string{d.Target, d.Device, d.Source, d.Format, size(d.Size), size(d.Allocated), size(d.Used)}
 	}))
 }

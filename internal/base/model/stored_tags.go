@@ -10,6 +10,16 @@ var (
 			"earlier releases leave them alone.",
 		AtStart: "Refused as a disk that one guest writes",
 	})
+	TagTemplate = declareTag(Tag{
+		Name: "virtlvm.template=", Value: "1:SERIES:NUMBER:NAME", On: OnVolume, Since: release0_7,
+		Meaning: "An image of the [template](images.md#names-of-templates) `NAME` in this VG. New guests get the complete one with the " +
+			"highest `NUMBER`. `SERIES` is the LV UUID of the first image.",
+	})
+	TagFormerTemplate = declareTag(Tag{
+		Name: "virtlvm.former-template", On: OnVolume, Since: release0_7,
+		Meaning: "A later image has taken the name of this template, which is a leftover once nothing refers to it. Ignored without " +
+			"`virtlvm.shared`.",
+	})
 	TagFormat = declareTag(Tag{
 		Name: "virtlvm.format=", Value: "FORMAT", On: OnVolume, Since: dev595,
 		Meaning: "The format of the image, `raw` or `qcow2`. It is never probed, because a guest controls the content.",
@@ -149,6 +159,11 @@ var (
 		Name: "virtlvm.incomplete=", Value: "KEY", On: OnVolume, Since: dev595,
 		Meaning: "That command is still writing the volume, or has failed. It may remove the volume if it has also created it.",
 		AtStart: RefusesAnyUse,
+	})
+	TagNaming = declareTag(Tag{
+		Name: "virtlvm.naming=", Value: "HASH", On: OnVolume, Since: release0_7,
+		Meaning: "The command that has created the volume [claims the name](records.md#names) of a new guest. `HASH` is the first 32 " +
+			"hexadecimal digits of the name's SHA-256. Ignored unless the volume is locked, and has that command's `virtlvm.incomplete`.",
 	})
 	TagErased = declareTag(Tag{
 		Name: "virtlvm.erased=", Value: "KEY:BYTES", On: OnVolume, Since: dev595,

@@ -88,6 +88,11 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run) (policy.Result, e
 			Guest: r.UUID, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo},
 		}
 		_, err = s.submit(ctx, r, r.Kind, api.KindBackupVerify, args)
+	case policy.KindTestCopy:
+		args := api.BackupTestArgs{
+			Guest: r.Guest, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo},
+		}
+		_, err = s.submit(ctx, r, r.Kind, api.KindBackupTest, args)
 	}
 	return policy.Result{At: s.Now().UTC()}, err
 }
@@ -122,6 +127,9 @@ func (s *Scheduler) prune(ctx context.Context, r policy.Run, step string) error 
 	p := r.Policy
 	if p.Retention == (api.Retention{}) {
 		return nil
+	}
+	if _, err := s.Clock.Read(ctx); err != nil { // a backup with a wrong date would take the place of a real one
+		return err
 	}
 	own := api.BackupPruneArgs{Guest: r.Guest, Dir: p.Dir, Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created, Bandwidth: p.Bandwidth}
 	_, err := s.submit(ctx, r, step, api.KindBackupPrune, own)

@@ -72,7 +72,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Owner, p plan) (newv
 	if hasItsName {
 		return notes, k.define(ctx, w.Key, p)
 	}
-	return notes, k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
+	return notes, k.GuestNames().WithName(ctx, w, p.Name, func() error { return k.define(ctx, w.Key, p) })
 }
 
 // define repeats the checks of the other hosts, and passes the commit point.
@@ -117,6 +117,9 @@ func (k restorer) Install(ctx context.Context, w activation.Owner, p plan) (newv
 	}
 	if !p.restoresGuest() {
 		return nil, nil
+	}
+	if !p.New {
+		backups.CancelDeletion(ctx, k.Deps, p.UUID)
 	}
 	if p.copiesNothing() {
 		return k.installKept(ctx, w, p)

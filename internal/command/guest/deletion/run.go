@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
@@ -21,12 +22,15 @@ import (
 
 // Steps:
 //  1. Start locks the guest's own volumes and its record, and repeats the survey under these locks.
-//  2. It tags the volumes to be deleted as incomplete and with the command's mark. If there are none, it marks the record.
+//  2. It tags the volumes to be deleted as incomplete and with the command's mark. If there are none, it marks the record. If one
+//     lvremove deletes them all, it only notes in the plan that they are checked, and they are marked if that lvremove fails.
 //  3. Finish has a job zero the volumes if that is wanted, and removes them.
 //  4. It turns the volumes that stay into ordinary ones.
 //  5. It removes the definitions on all hosts, and last the record.
+//  6. It records the deletion for the backups of the guest. Without that, they never expire.
 //
-// Commit point: step 2. Before it, a failure leaves the guest as it was. Afterwards, the command only rolls forward.
+// Commit point: step 2. Before it, a failure leaves the guest as it was. Afterwards, the command only rolls forward. The note
+// counts only while the command holds the volumes. If its host fails first, the lvremove decides: it has removed all of them, or none.
 //
 // After a crash: the incomplete tag keeps the guest from starting on volumes that are being deleted. The executor continues when it
 // returns. It has lost its locks by then, so it first checks that nobody has started or restored the guest. The definitions and
@@ -76,7 +80,11 @@ func (k deleter) start(ctx context.Context, r *run) error {
 	if err := k.Engine.SoleUser(ctx, w, doomed...); err != nil {
 		return err
 	}
-	return k.markAll(ctx, w, p, doomed)
+	if !p.removesAtOnce() {
+		return k.markAll(ctx, w, p, doomed)
+	}
+	p.Checked = true
+	return command.Amend(ctx, p)
 }
 
 // lockAndCompare fails unless a survey under the locks would destroy the same as the plan.
@@ -139,9 +147,11 @@ type progress int
 const (
 	// uncommitted means that the command has changed nothing, except that it may have created an empty record.
 	uncommitted progress = iota
+	// checked means that the command has held the volumes since it has checked them, and has neither marked nor removed any.
+	checked
 	// marked means that a volume or the record has the command's mark.
 	marked
-	// markRemoved means that the mark is gone with what had it.
+	// markRemoved means that the mark is gone with what had it, or that volumes without a mark are gone.
 	markRemoved
 )
 
@@ -155,8 +165,14 @@ func (k deleter) progressOf(ctx context.Context, key string, p plan, remaining [
 		return marked, nil
 	}
 	someAreGone := len(remaining) < len(p.doomed())
-	if someAreGone && startErr == nil {
+	isReleased := func(v model.Volume) bool { return !k.Locking().Holds(activation.Owner{Key: key}, v) }
+	switch {
+	case startErr != nil:
+		return uncommitted, nil
+	case someAreGone:
 		return markRemoved, nil
+	case p.Checked && !slices.ContainsFunc(remaining, isReleased):
+		return checked, nil
 	}
 	return uncommitted, nil
 }
@@ -182,7 +198,7 @@ func (k deleter) progressByRecord(ctx context.Context, key string, p plan, start
 	return uncommitted, err
 }
 
-// finish does steps 3 to 5. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
+// finish does steps 3 to 6. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
 func (k deleter) finish(ctx context.Context, r *run) error {
 	p := r.Plan
 	remaining, err := k.existing(ctx, p, isDoomed)
@@ -208,6 +224,7 @@ func (k deleter) finish(ctx context.Context, r *run) error {
 		return kind.Failed("the deletion of guest %s is incomplete: %v; to finish it, repeat the command on any host", p.Guest, err)
 	}
 
+	backups.RecordDeletion(ctx, k.Deps, r.Key, p.Guest, p.UUID)
 	api.WarnMissed(ctx, missed, "it removes its copy of the guest when it can")
 	result := p.result()
 	result.NotReached = slices.Sorted(maps.Keys(missed))
@@ -238,6 +255,11 @@ func (k deleter) judge(ctx context.Context, r *run) error {
 	reached, err := k.progressOf(ctx, r.Key, p, remaining, nil)
 	if err != nil {
 		return err
+	}
+	if reached == uncommitted && p.removesAtOnce() {
+		if err := k.Locking().LeftByExecutor(ctx, r.Command, remaining[0]); err != nil {
+			return kind.Undecided("the command may still be running: %v", err)
+		}
 	}
 	if reached == uncommitted {
 		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command", r.Executor, p.Guest)

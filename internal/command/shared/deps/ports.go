@@ -71,7 +71,7 @@ type Engine interface {
 	AcquireAll(ctx context.Context, w activation.Owner, vols []model.Volume) error
 	SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error
 	RetagAll(ctx context.Context, w activation.Owner, vols []model.Volume, add, del []string) error
-	RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tag string) error
+	RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tags ...string) error
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
 	SyncHolds(ctx context.Context, uuid string) error
 	guestdisk.Gate
@@ -202,6 +202,7 @@ type Lockspaces interface {
 // Registry is the part of guestsync.Registry that commands use.
 type Registry interface {
 	MovingState(uuid string)
+	RescanFor(ctx context.Context, guest string)
 	definition.Registry
 	States() *guestsync.States
 	Registered(guest string) bool
