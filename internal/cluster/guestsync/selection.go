@@ -1,13 +1,9 @@
 package guestsync
 
 import (
-	"hash/crc32"
-
+	"virtlvm/internal/base/rotation"
 	"virtlvm/internal/cluster/record/registration"
 )
-
-// recordsPerScan is about the most records of other hosts' guests that a periodic scan reads. It only catches lost announcements.
-const recordsPerScan = 1000
 
 // selection tells whether a scan reads a record that this host knows already.
 type selection func(registration.Entry) bool
@@ -19,11 +15,11 @@ func recordOf(guest string) selection {
 	return func(e registration.Entry) bool { return e.UUID == guest || e.Name == guest }
 }
 
-// inRotation selects the guests that have last run on a host, and the share of a number of records whose turn it is.
+// inRotation is for the periodic scan, which only catches lost announcements. It selects the guests that have last run on a host, and
+// the share of a number of records whose turn it is.
 func inRotation(host string, records, turn int) selection {
-	shares := max(1, (records+recordsPerScan-1)/recordsPerScan)
 	return func(e registration.Entry) bool {
-		return e.Guest.Run.Host.Name == host || int(crc32.ChecksumIEEE([]byte(e.UUID)))%shares == turn%shares
+		return e.Guest.Run.Host.Name == host || rotation.IsDue(e.UUID, records, rotation.Guests, turn)
 	}
 }
 

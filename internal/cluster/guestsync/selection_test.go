@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"virtlvm/internal/base/rotation"
 	"virtlvm/internal/cluster/record/registration"
 )
 
@@ -21,7 +22,7 @@ func TestPeriodicScansShareManyRecords(t *testing.T) {
 					count++
 				}
 			}
-			assert.Less(t, count, recordsPerScan*11/10)
+			assert.Less(t, count, rotation.Guests*11/10)
 
 			own := registration.Entry{UUID: "own", Guest: &registration.Guest{}}
 			own.Guest.Run.Host.Name = "kvm-a"

@@ -187,6 +187,8 @@ type Local struct {
 	Tagged        func(tag string) []model.Volume // from the latest listings; optional
 	Parsed        *Cache                          // optional
 	Batches       *view.Pool                      // of the previews for which other hosts ask
+	// Inventory lists a VG. It is optional, and saves lookups.
+	Inventory func(ctx context.Context, vg string) ([]model.Volume, error)
 	// Observe returns the running guests. Without it, no memory counts as assigned.
 	Observe func() (running.Snapshot, error)
 	// MemoryOvercommit returns the ratio of the memory that guests may have to that of the host. It comes with Observe.
@@ -210,6 +212,7 @@ type Local struct {
 // so it must not run in a hook.
 func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	ctx = view.Ensure(ctx)
+	l = l.forGuests(len(guests))
 	var general []string
 	switch mark, err := l.Mark.Read(); {
 	case err != nil:

@@ -2,11 +2,11 @@ package status
 
 import (
 	"context"
-	"hash/crc32"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/rotation"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
@@ -106,16 +106,15 @@ func (rp *Reporter) measure(ctx context.Context, inv *inventory.Listing, isDue f
 // dueForSurvey selects the volumes that the next survey measures: those that are held here, and a share of the others, which in a
 // cluster of the usual size is all of them.
 func (rp *Reporter) dueForSurvey() func(model.Volume) bool {
-	const volumesPerSurvey = 2000
+	const perSurvey = 2 * rotation.Guests // a disk and a record
 	total := 0
 	for _, g := range rp.Spaces() {
 		total += len(rp.Catalog.LastListing(g.Name).ByName)
 	}
-	shares := max(1, (total+volumesPerSurvey-1)/volumesPerSurvey)
-	turn := int(rp.surveys.Add(1)) % shares
+	turn := int(rp.surveys.Add(1))
 	holds := rp.holdsByVolume()
 	return func(v model.Volume) bool {
-		return len(holds[v.ID]) > 0 || int(crc32.ChecksumIEEE([]byte(v.ID.LV)))%shares == turn
+		return len(holds[v.ID]) > 0 || rotation.IsDue(v.ID.LV, total, perSurvey, turn)
 	}
 }
 

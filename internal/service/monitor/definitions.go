@@ -9,11 +9,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/rotation"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // definitions reports the guests whose next start would fail, whatever memory is free and whoever holds their locks.
@@ -21,6 +23,7 @@ type definitions struct {
 	Guests
 	checked []*domain.Domain          // at the last pass
 	raised  map[string]*alarm.Problem // by the name of the guest
+	passes  int
 }
 
 // obstacle is why this host cannot start a guest.
@@ -88,6 +91,7 @@ func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error)
 	}
 	here.Mark, here.Offline = "", len(guests) == 0 && len(d.raised) == 0 && reflect.DeepEqual(defined, d.checked)
 	d.checked = slices.Clone(defined)
+	defined = d.due(defined, guests)
 	defined = slices.DeleteFunc(defined, func(dom *domain.Domain) bool {
 		return d.Commands().WorksOn(ctx, model.VolumeID{LV: dom.UUID}) || d.reported(dom.Name, alarm.Conflict)
 	})
@@ -103,6 +107,20 @@ func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error)
 		}
 	}
 	return d.stillValid(ctx, all)
+}
+
+// due returns the guests that this pass examines: those that run here or have an alarm, and a share of the others.
+func (d *definitions) due(defined []*domain.Domain, guests []running.Guest) []*domain.Domain {
+	d.passes++
+	total := len(defined)
+	runs := map[string]bool{}
+	for _, g := range guests {
+		runs[g.UUID] = true
+	}
+	return slices.DeleteFunc(defined, func(dom *domain.Domain) bool {
+		isWatched := runs[dom.UUID] || d.raised[dom.Name] != nil
+		return !isWatched && !rotation.IsDue(dom.Name, total, rotation.Guests, d.passes)
+	})
 }
 
 // stillValid drops the obstacles of guests that a command has begun to change, or has changed, during the evaluation.

@@ -36,8 +36,10 @@ func (s *specServer) run(kind string, args any) string {
 // query calls every GET operation that needs no command ID or guest.
 func (s *specServer) query() {
 	for path, item := range s.spec.Paths.Map() {
-		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteGuestDisk ||
-			path == api.RouteGuestSettings || path == api.RouteGuestAddresses {
+		if item.Get == nil || path == api.RouteCommand {
+			continue
+		}
+		if guest := item.Get.Parameters.GetByInAndName("query", "guest"); guest != nil && guest.Required {
 			continue
 		}
 		if item.Get.Parameters.GetByInAndName("query", "volume") != nil {
