@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 func TestAgesAndSelectionsReachTheDaemon(t *testing.T) {
@@ -94,4 +97,21 @@ func TestPoliciesShowTheirSpace(t *testing.T) {
 	output := succeed(t, "backup policy list")
 	assert.Regexp(t, "unknown +unknown", output)
 	assert.Contains(t, output, "it is not mounted")
+}
+
+func TestBackupListMarksDeletedGuestsAndShowsTheirSpace(t *testing.T) {
+	f := newFakeCluster(t)
+	deleted := time.Date(2027, 3, 1, 12, 0, 0, 0, time.Local)
+	old := api.Backup{ID: "b1", Guest: "old", UUID: "1", Dir: "/srv", Size: 1 << 30, GuestDeleted: deleted}
+	old.Expires = deleted.AddDate(0, 1, 0)
+	answer, err := json.Marshal(api.BackupList{
+		Backups:     []api.Backup{old, old, {ID: "b2", Guest: "web1", UUID: "2", Dir: "/srv", Size: 1 << 30, RetiredSize: 3 << 30}},
+		Directories: []api.DirectorySpace{{Dir: "/srv", Size: 10 << 30, Free: 3 << 30}},
+	})
+	require.NoError(t, err)
+	f.respond(api.RouteCommands, api.Command{ID: 1, State: string(model.StateCompleted), Finished: time.Now(), Answer: answer})
+
+	assert.Contains(t, succeed(t, "backup list"), "guest deleted on 2027-03-01, expires 2027-04-01 12:00:00")
+	assert.Equal(t, "GUEST BACKUPS SIZE DELETED UUID old 2 2.00 GiB 2027-03-01 12:00:00 1 web1 1 4.00 GiB - 2 "+
+		"DIRECTORY LISTED FREE SIZE /srv 6.00 GiB 3.00 GiB 10.00 GiB", api.OneLine(succeed(t, "backup list --space")))
 }

@@ -162,16 +162,18 @@ func (a *administrator) deleteSnapshot(g *guest, name string) bool {
 // with a detached disk, it asks for an age that no snapshot has.
 func (a *administrator) pruneSnapshots() {
 	g := a.reachableGuest()
+	a.ensureSnapshot(g)
 	args := api.SnapshotPruneArgs{Guest: g.name, OlderThan: year}
 	canFollow := len(g.snapshots) == 1 && len(a.spare) == 0 && a.failed == ""
-	if canFollow && g.running {
+	if canFollow {
 		args.OlderThan = 1
 	}
-	command(a, api.KindSnapshotPrune, args, func(r api.SnapshotPruneResult, _ api.Command) {
+	command(a, api.KindSnapshotPrune, args, func(r api.SnapshotPruneResult, c api.Command) {
 		if args.OlderThan == year && len(r.Deleted) > 0 {
 			violated("a snapshot was deleted before its time: %v of %s", r.Deleted, g.name)
 		}
 		for _, name := range r.Deleted {
+			a.rehome(g, c)
 			delete(g.snapshots, name)
 		}
 	})

@@ -60,6 +60,8 @@ func makeEffective(sim *rig.AdminSim, r admin.Request) {
 		sim.Submit(r.Host, opposite, api.RegisterArgs{Guest: args.Guest})
 	case api.BackupPruneArgs:
 		sim.Submit(r.Host, api.KindBackupCreate, api.BackupCreateArgs{Guest: args.Guest, Dir: args.Dir})
+	case api.SnapshotPruneArgs:
+		time.Sleep(2 * time.Second)
 	case api.HostSyncArgs:
 		defineNetworkExceptOn(sim, args.Host)
 	case api.RegisterArgs:
