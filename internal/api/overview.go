@@ -6,7 +6,7 @@ import "time"
 const (
 	RouteAlarms          = "/v1/alarms"            // GET -> []Alarm
 	RouteCheckAlarms     = "/v1/check/alarms"      // GET -> []Alarm
-	RouteGuestResources  = "/v1/cluster/resources" // GET ?guest=NAME -> []GuestResources
+	RouteGuestResources  = "/v1/cluster/resources" // GET ?guest=NAME&tag=TAG -> []GuestResources
 	RouteGuestDisk       = "/v1/cluster/disk"      // GET ?guest=NAME&target=TARGET -> GuestDrive
 	RouteCapacity        = "/v1/cluster/capacity"  // GET -> []HostCapacity
 	RouteNetworks        = "/v1/cluster/networks"  // GET -> []string
@@ -40,10 +40,20 @@ type GuestDrive struct {
 	Used      int64  `json:"used,omitempty"`      // bytes of those that contain data; only for a thin volume
 	Seed      bool   `json:"seed,omitempty"`      // it contains the configuration for cloud-init
 	Shared    bool   `json:"shared,omitempty"`    // it is read-only or shareable
+	Encrypted bool   `json:"encrypted,omitempty"` // the definition gives it a secret
 
 	Disk DiskIdentity `json:"disk,omitzero"`
+	// Template is set if the disk is linked to one.
+	Template *DriveTemplate `json:"template,omitempty"`
 	// Copy is set for a disk whose guest has started before its import or restore was complete.
 	Copy *DiskCopy `json:"copy,omitempty"`
+}
+
+// DriveTemplate is the template that is a backing image of a disk.
+type DriveTemplate struct {
+	Name     string `json:"name"`               // "vg/name"
+	Volume   string `json:"volume"`             // "vg/lv" of the image that the disk has
+	Replaced bool   `json:"replaced,omitempty"` // new guests get a later image
 }
 
 // Values of HostCapacity.Takeover, besides Unknown.

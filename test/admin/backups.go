@@ -47,10 +47,13 @@ const policyName = "admin"
 
 // setPolicy makes the daemons track all guests. The policy never runs, because the model could not follow its backups.
 func (a *administrator) setPolicy() {
-	last := a.random.IntN(3)
-	a.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{
-		Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: &last, KeepDeleted: new(int64(last) * year),
-	})
+	keep := a.random.IntN(3)
+	args := api.BackupPolicySetArgs{Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: &keep, KeepDeleted: new(int64(keep) * year)}
+	if keep > 0 {
+		args.OperatorBackups = &keep
+		args.TestRemote = api.Never
+	}
+	a.neutral(api.KindBackupPolicySet, args)
 }
 
 func (a *administrator) deletePolicy() {
@@ -197,6 +200,9 @@ func (a *administrator) copyBackups(b *backup) {
 	if !copied || latest.contents == nil || a.hostile {
 		return
 	}
+	if args.NewChain {
+		a.testRemote(latest)
+	}
 	from := api.BackupRestoreArgs{Guest: b.of.uuid, Backup: latest.id, Name: a.newName("g"), FromRemote: api.FromRemote{Remote: a.remote()}}
 	command(a, api.KindBackupRestore, from, func(r api.BackupRestoreResult, _ api.Command) {
 		a.addCopy(r.UUID, r.Host, r.Registered, latest.contents)
@@ -279,6 +285,27 @@ func (a *administrator) testBackup(b *backup) {
 	}
 }
 
+// testRemote boots the latest backup in the remote, which the status of its guest must then show.
+func (a *administrator) testRemote(b *backup) {
+	args := api.BackupTestArgs{Guest: a.subject(b), Backup: b.id, Timeout: 1, FromRemote: api.FromRemote{Remote: a.remote()}}
+	var isRecorded bool
+	command(a, api.KindBackupTest, args, func(_ api.BackupTestResult, c api.Command) { isRecorded = len(c.Warnings) == 0 })
+	if left := a.scratch(); left != nil {
+		violated("the test of a remote left its volumes: %v", left)
+	}
+
+	var all []api.BackupStatus
+	if !isRecorded || a.driver.Request(a.anyHost(), api.RouteBackupStatus+"?proof=true", nil, &all) != nil {
+		return
+	}
+	isTested := func(c api.CopyProof) bool { return c.Remote == a.remote() && c.Test != nil }
+	for _, s := range all {
+		if s.UUID == b.of.uuid && !slices.ContainsFunc(s.Proof.Copies, isTested) {
+			violated("the status lacks the test of a remote: %+v", *s.Proof)
+		}
+	}
+}
+
 func (a *administrator) scratch() (names []string) {
 	for name := range a.state.Volumes {
 		if strings.Contains(name, model.ScratchPrefix) {
@@ -311,5 +338,8 @@ func (a *administrator) restore(b *backup, name string) bool {
 		b.of.home = r.Host
 		b.of.registered = r.Registered
 		a.replaceDisks(b.of, b.contents)
+		for _, d := range b.of.disks {
+			d.isRestored = true
+		}
 	})
 }

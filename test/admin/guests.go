@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,9 +28,9 @@ func guestActions() map[string]action {
 		api.KindGuestDelete:     {2, (*administrator).deleteGuest},
 		api.KindGuestRename:     {2, (*administrator).renameGuest},
 		api.KindGuestSet:        {2, (*administrator).setGuest},
-		"guest.rules":           {2, (*administrator).placeGuests},
+		rulesAction:             {2, (*administrator).placeGuests},
 		api.KindGuestReboot:     {1, (*administrator).rebootGuest},
-		"guest.limits":          {2, (*administrator).limitGuest},
+		limitsAction:            {2, (*administrator).limitGuest},
 		api.KindGuestPause:      {1, (*administrator).pauseGuest},
 		api.KindGuestResume:     {1, (*administrator).pauseGuest},
 		api.KindGuestInsert:     {1, (*administrator).insertFile},
@@ -248,7 +249,10 @@ func (a *administrator) migrateGuest() {
 		a.mustStart(g)
 	}
 	args := api.MigrateArgs{Guest: g.name, To: a.otherHost(g.home), Offline: !g.running, Persistent: true, UndefineSource: a.chance(20)}
-	command(a, api.KindGuestMigrate, args, func(api.MoveResult, api.Command) { a.moved(g, args.To) })
+	if g.running && len(a.spare)%2 == 1 { // without another draw that would change the fixed sequences
+		args.To = ""
+	}
+	command(a, api.KindGuestMigrate, args, func(r api.MoveResult, _ api.Command) { a.moved(g, cmp.Or(args.To, r.Host)) })
 }
 
 // moved notes that a guest is now on another host.

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	backupcreate "virtlvm/internal/command/backup/create"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/service/autobackup"
 )
@@ -35,7 +36,13 @@ func (n *Node) RenewBackups() {
 	})
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
-		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.BackupStore().TrackPolicies,
+		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Named: n.briefGuests, Track: d.BackupStore().TrackPolicies,
+		Backups: func(ctx context.Context, uuid string) []api.BackupDirectory {
+			return n.Overview().AllBackups(ctx, uuid)
+		},
+		InterruptOperators: func(ctx context.Context, guest string) {
+			backupcreate.Yield(ctx, d, backupcreate.Claim{Guest: guest, For: "its scheduled backup", Operators: true})
+		},
 		Clock: d.Clock,
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,

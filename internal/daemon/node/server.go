@@ -33,12 +33,12 @@ func (n *Node) ServerOptions() server.Options {
 		Version: n.version(), Log: n.Log, Journal: n.Store, Spool: n.CountSpool, Drained: n.drained,
 		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: drainedHosts{n.Locks, n},
 		Notifier:  checkingNotifier{n.Alarms, n},
-		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
+		Directory: n.guestDirectory, Cluster: n.selectGuests, Overview: n.Overview(), Backups: n.Backups(),
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
 		Delegation: n.delegation(d), ClusterSettings: n.Settings.Show, History: n.History,
-		HostHistory: n.HostHistory,
+		HostHistory: n.HostHistory, LocalGuest: n.localGuest,
 		BackupSpace: n.BackupSpace().Query,
 	}
 }
@@ -60,7 +60,7 @@ func (n *Node) version() api.Version {
 // Overview answers the queries that concern all hosts.
 func (n *Node) Overview() *overview.Cluster {
 	return &overview.Cluster{
-		Ports: overviewPorts(n.Deps()), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
+		Ports: overviewPorts(n.Deps()), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter,
 		Groups: n.Engine.Reporter.Spaces, Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
 		Started: n.startOf,
 	}
@@ -74,6 +74,9 @@ func overviewPorts(d deps.Deps) overview.Ports {
 		Addresses: func(ctx context.Context, uuid string) ([]api.GuestAddress, error) { return d.Virt.Addresses(ctx, uuid) },
 		Browse: func(ctx context.Context, dir, uuid string) ([]api.Backup, error) {
 			return backup.Browse(ctx, d, dir, uuid)
+		},
+		BrowseAll: func(ctx context.Context, dir, uuid string) ([]api.Backup, error) {
+			return backup.BrowseAll(ctx, d, dir, uuid)
 		},
 		HostLoads:  func(ctx context.Context) ([]placement.Load, map[string]error) { return locate.Loads(ctx, d) },
 		NetworksOn: func(ctx context.Context, hosts []string) ([]string, error) { return provision.Networks(ctx, d, hosts) },

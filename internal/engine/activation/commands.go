@@ -39,6 +39,8 @@ type Owner struct {
 	Key string
 	// Guest is the UUID of the guest, if any, that may hold the same volumes because the command moves its disk.
 	Guest string
+	// Compacts lets the volumes that the command creates take from the reserve of their VG, because they replace larger ones.
+	Compacts bool
 }
 
 // ID returns the owner of the command's holds.
@@ -194,7 +196,7 @@ func (co *Commands) NoteAcquired(ctx context.Context, w Owner, vols ...model.Vol
 // hasJustAcquired reports whether a command still has the exclusive hold that the same step has acquired. A lease outlasts
 // a view by far, so it need not be confirmed again.
 func (co *Commands) hasJustAcquired(ctx context.Context, w Owner, v model.Volume, role model.Role) bool {
-	_, _, noted := view.Peek[bool](ctx, acquisition{w.ID(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
+	_, noted := view.Peek[bool](ctx, acquisition{w.ID(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
 	return noted && slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		isExclusive := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 		return h.Owner == w.ID() && isExclusive && h.Role == role

@@ -27,6 +27,7 @@ type Condition struct {
 	Started  bool // its lockspace
 	Volumes  []VolumeCondition
 	Space    capacity.Group
+	Count    int // of all its volumes
 }
 
 // VolumeCondition is a volume with its local state.
@@ -39,9 +40,9 @@ type VolumeCondition struct {
 	Unshareable string
 }
 
-// Conditions returns the state of all VGs, including unmanaged ones. It reads no leases.
+// Conditions returns the state of all VGs, including unmanaged ones, as LVM itself reports them. It reads no leases.
 func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
-	vgs, err := rp.Catalog.Groups(ctx)
+	vgs, err := rp.Catalog.ReportGroups(ctx)
 	if err != nil {
 		return nil, api.Errorf(executor.KindOf(err), "cannot list the volume groups: %v", err)
 	}
@@ -53,7 +54,7 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 		c.Managed = managed && err == nil
 		c.Claimed = c.Managed && vg.LockType == "none"
 		c.Stuck = rp.Queues.Stuck(vg.Name) != ""
-		inv, err := rp.Catalog.List(ctx, vg.Name)
+		inv, err := rp.Catalog.Report(ctx, vg.Name)
 		switch {
 		case err != nil:
 			c.Err = err
@@ -62,6 +63,7 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 				rp.identify(ctx, inv)
 			}
 			c.Unlocked, c.Space = inv.Unlocked, rp.Catalog.KnownSpace(vg)
+			c.Count = len(inv.ByName)
 			c.Volumes = rp.conditionsOf(inv, now)
 		}
 		if c.Err == nil && c.Managed {

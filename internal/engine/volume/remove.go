@@ -31,8 +31,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Owner, v model.Volume
 	if err := ed.Inspector.Expendable(ctx, now, true); err != nil {
 		return err
 	}
-	view.Refresh(ctx) // a tag can be changed without the volume's lock
-	if now, err = ed.Catalog.Lookup(ctx, v.Name()); err != nil {
+	if now, err = ed.Catalog.Lookup(ctx, v.Name()); err != nil { // a tag can be changed without the volume's lock
 		return err
 	}
 	if !slices.Equal(now.TagsExceptMemory(), v.TagsExceptMemory()) {
@@ -50,6 +49,9 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Owner, v model.Volume
 // the volume remains: the caller then acquires it and calls Remove, which explains the refusal.
 func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Owner, v model.Volume) (removed bool, _ error) {
 	if v.VGSequence == 0 || !ed.Commands.Locks.For(v.VG).Capabilities().Lockd || len(ed.Holds.HoldsOf(v.ID)) > 0 {
+		return false, nil
+	}
+	if v.Template() { // a new overlay is certain to be seen only under the exclusive lock
 		return false, nil
 	}
 	ctx = w.Context(ctx)

@@ -48,8 +48,14 @@ type Options struct {
 	CheckDirectory func(context.Context, api.BackupPolicy) error
 	// Track notes the policies on this host, and fails if they have disappeared with their VG.
 	Track func(context.Context, policy.Document) error
+	// Backups lists all backups of the guest with a UUID, or of all guests, in the directories of all hosts.
+	Backups func(ctx context.Context, uuid string) []api.BackupDirectory
+	// InterruptOperators ends the backup that an operator is taking of a guest.
+	InterruptOperators func(ctx context.Context, guest string)
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
+	// Named lists those with a name or a UUID, or all if that is empty, without their restart status.
+	Named func(ctx context.Context, guest string) (api.ClusterGuests, error)
 }
 
 // Scheduler runs the policies on one host. Only one goroutine may call Run or Pass.

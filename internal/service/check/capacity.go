@@ -18,9 +18,9 @@ func checkCapacity(f *Facts) Result {
 		case g.Problem() == nil:
 			fine = append(fine, fmt.Sprintf("%s: %s free, overcommit %.2f", c.VG.Name, api.FormatSize(g.Free), g.Overcommit()))
 		case g.Free == 0:
-			found.fail(capacity.Remedy(g.Name), "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
+			found.fail(capacity.Remedy(g.Name).Message, "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
 		default:
-			found.warn(capacity.Remedy(g.Name), "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
+			found.warn(capacity.Remedy(g.Name).Message, "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
 		}
 	}
 	if len(fine)+len(found.details) == 0 {
@@ -46,6 +46,24 @@ func checkMetadata(f *Facts) Result {
 				c.VG.Name, api.FormatSize(m.Used()), api.FormatSize(bufferKiB<<10))
 		default:
 			fine = append(fine, fmt.Sprintf("%s: %s of %s used", c.VG.Name, api.FormatSize(m.Used()), api.FormatSize(m.Limit)))
+		}
+	}
+	if len(fine)+len(found.details) == 0 {
+		return skip("no managed volume group can be read")
+	}
+	return found.result("%s", join(fine, "; "))
+}
+
+func checkVolumeCount(f *Facts) Result {
+	var found findings
+	var fine []string
+	for _, c := range f.managed() {
+		switch problem := capacity.ManyVolumes(c.VG.Name, c.Count); {
+		case c.Err != nil, f.VGs.Err != nil:
+		case problem != nil:
+			found.warn(alarm.VolumesRemedy, "%s", problem.Condition())
+		default:
+			fine = append(fine, fmt.Sprintf("%s: %d of %d", c.VG.Name, c.Count, capacity.MaxVolumes))
 		}
 	}
 	if len(fine)+len(found.details) == 0 {

@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/engine/inventory"
 )
 
 // Types declares the command types of this package.
@@ -72,6 +71,8 @@ type plan struct {
 	Planned time.Time `json:"planned"`
 	// KeptState is the directory that receives the TPM state, if that may unlock an image that stays.
 	KeptState string `json:"kept_state,omitempty"`
+	// Checked is set once the survey under the locks has confirmed a plan that removesAtOnce.
+	Checked bool `json:"checked,omitempty"`
 	scope
 
 	record    model.Volume     // zero if there is none
@@ -123,6 +124,15 @@ func (p plan) zeroes() bool {
 	return slices.ContainsFunc(p.Images, func(im image) bool { return im.Zero })
 }
 
+// removesAtOnce reports whether one lvremove, and so one commit of LVM, deletes all that the plan destroys of the volumes.
+func (p plan) removesAtOnce() bool {
+	vgs := map[string]bool{}
+	for _, im := range p.doomed() {
+		vgs[im.ID.VG] = true
+	}
+	return len(vgs) == 1 && !p.zeroes()
+}
+
 // destroyed identifies the guest and the volumes that are deleted.
 func (p plan) destroyed() []string {
 	parts := []string{p.UUID}
@@ -144,7 +154,7 @@ func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, refuse.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	ctx = k.silenceJudge().Planning(inventory.IgnoreOtherCommands(ctx))
+	ctx = k.silenceJudge().Planning(ctx)
 	k.isPlanning = true
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
