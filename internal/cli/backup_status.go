@@ -18,7 +18,7 @@ import (
 // stateLeftOut takes the place of api.BackupNoPolicy for a guest that a policy excepts.
 const stateLeftOut = "left out"
 
-const backupStatusHeadings = "GUEST|POLICY?|STATE|BACKUP|VERIFIED|BOOTED|OFF-SITE|ENCRYPTED"
+const backupStatusHeadings = "GUEST|POLICY?|STATE|AGE|VERIFIED|BOOTED|OFF-SITE|ENCRYPTED"
 
 func (p *program) backupStatusCommand() *cli.Command {
 	return spec{

@@ -30,7 +30,7 @@ func TestBackupStatusKeepsEachProofIn80Columns(t *testing.T) {
 		lines = append(lines, api.OneLine(text))
 	}
 	assert.Equal(t, []string{
-		"GUEST STATE BACKUP VERIFIED BOOTED OFF-SITE ENCRYPTED",
+		"GUEST STATE AGE VERIFIED BOOTED OFF-SITE ENCRYPTED",
 		"database-primary-01 overdue 25h 25h unconfirmed 25h remote",
 		"forgotten no policy none none none none no",
 		"scratch left out none none none none no",

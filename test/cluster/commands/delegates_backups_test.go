@@ -30,7 +30,7 @@ func (s teams) runNightly() {
 	time.Sleep(2 * time.Second)
 	require.Empty(s, s.sim.Submit("kvm-a", api.KindBackupPolicyRun, api.BackupPolicyRunArgs{Name: "nightly"}).Error)
 	scheduler := s.sim.NewScheduler(s.sim.Cluster.Hosts["kvm-b"])
-	for range 2 {
+	for range 4 {
 		scheduler.Pass(ctx)
 		scheduler.Wait()
 	}
