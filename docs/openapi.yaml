@@ -1523,6 +1523,10 @@ components:
         kind:
           description: such as "break-glass", "pending", "problem", "host", "guest", "network" or "check"
           type: string
+        remedies:
+          description: Remedies are commands that the remedy or the detail advises. They can advise others too.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
         remedy:
           description: absent if the detail includes it
           type: string
@@ -1694,9 +1698,17 @@ components:
           description: Excluded lists the targets of the disks that were left out on request.
           type: array
           items: {type: string}
+        expires:
+          description: Expires is when its policy stops keeping it because of that. In a remote, it stays until its whole chain has expired.
+          type: string
+          format: date-time
         guest:
           description: its name at that time
           type: string
+        guest_deleted:
+          description: GuestDeleted is when its guest was deleted. It is absent for a guest that is only missing.
+          type: string
+          format: date-time
         host:
           type: string
         id:
@@ -1705,6 +1717,9 @@ components:
           description: Omitted lists all disks of the guest that it lacks, including those.
           type: array
           items: {$ref: '#/components/schemas/OmittedDisk'}
+        operator_policy:
+          description: OperatorPolicy is set if an operator has taken it, and names the policy that has allowed that.
+          type: string
         policy:
           description: that created it
           type: string
@@ -1733,7 +1748,7 @@ components:
           description: of the guest
           type: string
         verified:
-          description: when backup.verify last found it intact
+          description: when backup.verify last found it intact; absent with a problem
           type: string
           format: date-time
     BackupCopyArgs:
@@ -1913,11 +1928,14 @@ components:
           type: integer
           format: int64
     BackupDeleteArgs:
-      description: BackupDeleteArgs removes one backup. Data that later backups need is merged into them.
+      description: BackupDeleteArgs removes one backup of a guest, or all, or the expired ones. Data that later backups need is merged into them.
       type: object
-      required: [guest, backup]
+      required: [guest]
       additionalProperties: false
       properties:
+        all:
+          description: All removes all backups of the guest in the directory, or all its chains in the remote that belong to this cluster.
+          type: boolean
         backup:
           description: ID
           type: string
@@ -1930,7 +1948,13 @@ components:
         dir:
           description: absolute path; by default the only known directory with that backup
           type: string
+        expired:
+          description: Expired removes those that the policies no longer keep of a deleted guest. It needs the UUID, and the directory or the remote.
+          type: boolean
         guest:
+          type: string
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
           type: string
     BackupDeleteRequest:
       description: Submits backup.delete. The type of the result is BackupPruneResult.
@@ -2083,6 +2107,10 @@ components:
           description: by guest, oldest first
           type: array
           items: {$ref: '#/components/schemas/Backup'}
+        directories:
+          description: Directories has the space of each directory with any of them.
+          type: array
+          items: {$ref: '#/components/schemas/DirectorySpace'}
     BackupListArgs:
       description: BackupListArgs lists backups without reading their images.
       type: object
@@ -2182,6 +2210,10 @@ components:
           description: number of days with backups, of which the latest is kept
           type: integer
           format: int64
+        keep_deleted:
+          description: KeepDeleted is the time in seconds for which it keeps its backups of a deleted guest. Without one, they stay.
+          type: integer
+          format: int64
         keep_last:
           description: number of latest backups
           type: integer
@@ -2203,6 +2235,10 @@ components:
           type: string
         name:
           type: string
+        operator_backups:
+          description: OperatorBackups is the number of backups that operators may take of a guest between two of the policy's own. A prune of the policy keeps that many of the latest.
+          type: integer
+          format: int64
         parallel:
           description: a run waits while its host has this many runs of any policy
           type: integer
@@ -2223,6 +2259,9 @@ components:
           items: {type: string}
         test:
           description: the schedule on which the latest backups are booted
+          type: string
+        test_remote:
+          description: TestRemote is the schedule on which the latest backups in the remote are booted. It is absent for never.
           type: string
         time_zone:
           description: of the schedules and the retention periods
@@ -2378,6 +2417,10 @@ components:
           description: number of days
           type: integer
           format: int64
+        keep_deleted:
+          description: seconds, at least a day; 0, the default, is unlimited
+          type: integer
+          format: int64
         keep_last:
           description: as for backup.prune; without any rule, all backups are kept
           type: integer
@@ -2396,6 +2439,10 @@ components:
           format: int64
         name:
           type: string
+        operator_backups:
+          description: that operators may take between two scheduled ones; 0 by default
+          type: integer
+          format: int64
         parallel:
           description: 2 by default
           type: integer
@@ -2412,6 +2459,9 @@ components:
           items: {type: string}
         test:
           description: '"never" by default'
+          type: string
+        test_remote:
+          description: when the backups in the remote are booted; "never" by default
           type: string
         time_zone:
           description: by default, that of the host
@@ -2452,6 +2502,44 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    BackupProof:
+      description: BackupProof is what is known about the backups of a guest, whether a policy or a person has created and checked them.
+      type: object
+      properties:
+        booted:
+          description: Booted is the last confirmed boot. It is absent while a test has failed.
+          type: string
+          format: date-time
+        copies:
+          description: the intact ones first, and then the latest first
+          type: array
+          items: {$ref: '#/components/schemas/CopyProof'}
+        damage:
+          description: of a backup in a directory
+          type: string
+        latest:
+          description: Latest is the time of the latest backup in a directory that is not known to be damaged.
+          type: string
+          format: date-time
+        left_out_by:
+          description: LeftOutBy names the policies that except the guest, if no other selects it.
+          type: array
+          items: {type: string}
+        test:
+          description: Test is the last test, in a directory or a remote, or a failed one that no later test has replaced.
+          allOf: [{$ref: '#/components/schemas/BootTest'}]
+        unknown:
+          description: Unknown tells which directories or hosts could not be read. They may have further backups.
+          type: array
+          items: {type: string}
+        unmet:
+          description: Unmet describes each part of the query's requirement that the guest is not known to meet.
+          type: array
+          items: {type: string}
+        verified:
+          description: Verified is the last successful verification, in a directory or a remote. It is absent while a directory has damage.
+          type: string
+          format: date-time
     BackupPruneArgs:
       description: BackupPruneArgs removes the old backups of a guest.
       type: object
@@ -2782,6 +2870,41 @@ components:
           items: {type: string}
         uuid:
           type: string
+    BackupSpace:
+      description: BackupSpace is the use of one backup directory. Its sizes are those of the images, in bytes.
+      type: object
+      required: [dir, size, free, used, policies, guests]
+      properties:
+        dir:
+          type: string
+        free:
+          description: bytes
+          type: integer
+          format: int64
+        guests:
+          type: array
+          items: {$ref: '#/components/schemas/GuestSpace'}
+        low:
+          description: Low means that the file system lacks room for three runs of all policies that use it.
+          type: boolean
+        measured:
+          description: absent if there are no figures
+          type: string
+          format: date-time
+        policies:
+          type: array
+          items: {$ref: '#/components/schemas/PolicySpace'}
+        problem:
+          description: Problem is why the figures are missing or outdated.
+          type: string
+        size:
+          description: bytes; 0 if it is unknown
+          type: integer
+          format: int64
+        used:
+          description: bytes, of all its backups, including manual ones
+          type: integer
+          format: int64
     BackupStatus:
       description: BackupStatus is the state of a guest under one policy, or of a guest without any.
       type: object
@@ -2828,6 +2951,9 @@ components:
         problem:
           description: why the state is "failed" or "overdue"
           type: string
+        proof:
+          description: Proof is present if the query asks for it. All entries of a guest have the same.
+          allOf: [{$ref: '#/components/schemas/BackupProof'}]
         requested:
           description: Requested is set while a run outside of the schedule is waiting or in progress.
           type: string
@@ -2847,6 +2973,10 @@ components:
         backup:
           description: ID; the latest by default
           type: string
+        bandwidth:
+          description: MiB/s from the remote; 0 for no limit
+          type: integer
+          format: int64
         confirmed:
           description: The digest of a plan, to run that plan or nothing.
           type: string
@@ -2854,6 +2984,9 @@ components:
           description: by default, that of the guest's policy or of this host's manual backups
           type: string
         guest:
+          type: string
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
           type: string
         timeout:
           description: Timeout is the time for the boot in seconds; by default 600 for a guest that is known to have an agent.
@@ -2903,7 +3036,7 @@ components:
         guest:
           type: string
         screenshot:
-          description: absolute path
+          description: absolute path; for a remote, only on the executor
           type: string
     BackupUndoArgs:
       description: BackupUndoArgs gives a guest the volumes, definition and state that it had before its last restore. It copies and deletes nothing.
@@ -3435,10 +3568,22 @@ components:
           description: guests that the cluster already had
           type: array
           items: {type: string}
+        filters:
+          description: likewise for network filters
+          type: array
+          items: {type: string}
+        grants:
+          description: that were added
+          type: array
+          items: {$ref: '#/components/schemas/Grant'}
         guests:
           description: Guests accounts for every guest that the backups know of, also if the command fails.
           type: array
           items: {$ref: '#/components/schemas/GuestAccount'}
+        networks:
+          description: that were defined on the hosts that lacked them
+          type: array
+          items: {type: string}
         policies:
           description: that were added, suspended
           type: array
@@ -3678,6 +3823,7 @@ components:
             - $ref: '#/components/schemas/HASetResult'
             - $ref: '#/components/schemas/HostSyncResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
+            - $ref: '#/components/schemas/SnapshotPruneResult'
             - $ref: '#/components/schemas/VGResult'
             - $ref: '#/components/schemas/AssignResult'
             - $ref: '#/components/schemas/VolumeResult'
@@ -3839,6 +3985,10 @@ components:
           description: Notes are warnings, and what an import would replace or drop.
           type: array
           items: {type: string}
+        remedies:
+          description: Remedies are commands that the notes advise. They can advise others too.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
         stop_first:
           description: StopFirst is present if the command is refused until a guest is stopped. Only a request with "assume_stopped" gets such a plan.
           allOf: [{$ref: '#/components/schemas/PlannedStop'}]
@@ -3908,6 +4058,7 @@ components:
         - $ref: '#/components/schemas/HostSyncRequest'
         - $ref: '#/components/schemas/SnapshotCreateRequest'
         - $ref: '#/components/schemas/SnapshotDeleteRequest'
+        - $ref: '#/components/schemas/SnapshotPruneRequest'
         - $ref: '#/components/schemas/SnapshotRepairRequest'
         - $ref: '#/components/schemas/SnapshotRevertRequest'
         - $ref: '#/components/schemas/SnapshotRollbackRequest'
@@ -3988,6 +4139,7 @@ components:
           host.sync: '#/components/schemas/HostSyncRequest'
           snapshot.create: '#/components/schemas/SnapshotCreateRequest'
           snapshot.delete: '#/components/schemas/SnapshotDeleteRequest'
+          snapshot.prune: '#/components/schemas/SnapshotPruneRequest'
           snapshot.repair: '#/components/schemas/SnapshotRepairRequest'
           snapshot.revert: '#/components/schemas/SnapshotRevertRequest'
           snapshot.rollback: '#/components/schemas/SnapshotRollbackRequest'
@@ -4102,6 +4254,33 @@ components:
           description: destination format, one of "raw", "qcow2"; by default that of the source
           type: string
           enum: [raw, qcow2]
+    CopyProof:
+      description: CopyProof is what the cluster has recorded about the copy of a guest in one remote.
+      type: object
+      required: [remote]
+      properties:
+        booted:
+          description: the last confirmed boot; absent while a test has failed
+          type: string
+          format: date-time
+        damage:
+          type: string
+        encryption:
+          description: Encryption tells what encrypts that backup; one of "remote", "disks", "none". It is absent if that is unknown.
+          type: string
+          enum: [remote, disks, none]
+        latest:
+          description: of the data in the last uploaded backup
+          type: string
+          format: date-time
+        remote:
+          type: string
+        test:
+          $ref: '#/components/schemas/BootTest'
+        verified:
+          description: absent after damage, until the next successful verification
+          type: string
+          format: date-time
     CreateArgs:
       description: CreateArgs creates a volume.
       type: object
@@ -4217,6 +4396,21 @@ components:
         persistent:
           description: Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
           type: boolean
+    DirectorySpace:
+      description: DirectorySpace describes the file system of a backup directory.
+      type: object
+      required: [dir, size, free]
+      properties:
+        dir:
+          type: string
+        free:
+          description: bytes
+          type: integer
+          format: int64
+        size:
+          description: bytes; 0 if it is unknown
+          type: integer
+          format: int64
     DiskCopy:
       description: DiskCopy is the copy that fills a disk while its guest already runs.
       type: object
@@ -4335,6 +4529,20 @@ components:
           type: boolean
         to:
           description: the only destination; by default one is chosen for each guest
+          type: string
+    DriveTemplate:
+      description: DriveTemplate is the template that is a backing image of a disk.
+      type: object
+      required: [name, volume]
+      properties:
+        name:
+          description: '"vg/name"'
+          type: string
+        replaced:
+          description: new guests get a later image
+          type: boolean
+        volume:
+          description: '"vg/lv" of the image that the disk has'
           type: string
     Endpoint:
       description: Endpoint is the host on which an operation on a volume should run.
@@ -5135,6 +5343,9 @@ components:
           type: string
         disk:
           $ref: '#/components/schemas/DiskIdentity'
+        encrypted:
+          description: the definition gives it a secret
+          type: boolean
         format:
           description: such as "raw"
           type: string
@@ -5154,6 +5365,9 @@ components:
         target:
           description: such as "vda"
           type: string
+        template:
+          description: Template is set if the disk is linked to one.
+          allOf: [{$ref: '#/components/schemas/DriveTemplate'}]
         used:
           description: bytes of those that contain data; only for a thin volume
           type: integer
@@ -6080,6 +6294,10 @@ components:
           description: Pending says in words how the definition differs from the running guest, which gets it at its next start.
           type: array
           items: {type: string}
+        pending_kinds:
+          description: 'PendingKinds has each kind of the pending changes once: "size" (CPUs or memory), "interface" or "other". Later releases may add kinds. Release 0.6.0 reports none.'
+          type: array
+          items: {type: string}
         protected:
           type: boolean
         tags:
@@ -6121,6 +6339,10 @@ components:
         disks:
           type: array
           items: {$ref: '#/components/schemas/SnapshotDisk'}
+        expires:
+          description: Expires is when it is deleted. It is absent if the snapshot stays.
+          type: string
+          format: date-time
         guest:
           description: absent before 0.5.0
           type: string
@@ -6137,6 +6359,9 @@ components:
         running:
           description: the guest was running
           type: boolean
+        uuid:
+          description: of the guest
+          type: string
     GuestSnapshotArgs:
       description: GuestSnapshotArgs selects a snapshot of a guest.
       type: object
@@ -6149,7 +6374,7 @@ components:
         guest:
           type: string
         name:
-          description: required to delete; a revert defaults to the current snapshot
+          description: by default the current snapshot
           type: string
     GuestSnapshotResult:
       description: GuestSnapshotResult is the result of the snapshot commands.
@@ -6159,6 +6384,28 @@ components:
         guest:
           type: string
         name:
+          type: string
+    GuestSpace:
+      description: GuestSpace is the part of one guest in a BackupSpace.
+      type: object
+      required: [guest, backups, used]
+      properties:
+        backups:
+          description: their number
+          type: integer
+          format: int64
+        deleted:
+          description: when the guest was deleted, if it was
+          type: string
+          format: date-time
+        guest:
+          description: its name in its latest backup
+          type: string
+        used:
+          description: bytes
+          type: integer
+          format: int64
+        uuid:
           type: string
     GuestStartRequest:
       description: Submits guest.start. The type of the result is StartResult.
@@ -7131,9 +7378,15 @@ components:
         medium_of:
           description: The UUID of a guest for which the volume is a CD medium, and with which it is deleted.
           type: string
+        replace:
+          description: 'With template: if Volume names a template, create a volume with another name, which new guests then get under that one.'
+          type: boolean
         source:
           description: absolute path of a file or block device on the executor
           type: string
+        template:
+          description: make the volume a template
+          type: boolean
         thin:
           description: create a qcow2 volume that grows on demand
           type: boolean
@@ -7544,7 +7797,7 @@ components:
     MigrateArgs:
       description: MigrateArgs migrates a guest from the executor to another host.
       type: object
-      required: [guest, to]
+      required: [guest]
       additionalProperties: false
       properties:
         auto_converge:
@@ -7571,7 +7824,7 @@ components:
           description: define the guest on the destination
           type: boolean
         to:
-          description: destination host
+          description: destination host; by default the most suitable one
           type: string
         undefine_source:
           description: undefine the guest on the source
@@ -8065,6 +8318,21 @@ components:
         volume:
           description: '"vg/lv", or the path of a file'
           type: string
+    PolicySpace:
+      description: PolicySpace is the part of one policy in a BackupSpace.
+      type: object
+      required: [policy, used, next_run]
+      properties:
+        next_run:
+          description: the estimated bytes that a run adds, before its prune
+          type: integer
+          format: int64
+        policy:
+          type: string
+        used:
+          description: bytes
+          type: integer
+          format: int64
     ProcessHoldRequest:
       description: ProcessHoldRequest selects the volumes to hold, with their backing chains, until the calling process exits.
       type: object
@@ -8648,6 +8916,10 @@ components:
           type: string
         description:
           type: string
+        expires_in:
+          description: seconds after which it is deleted; by default it stays
+          type: integer
+          format: int64
         guest:
           type: string
         name:
@@ -8683,6 +8955,27 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    SnapshotDeleteArgs:
+      description: SnapshotDeleteArgs deletes a snapshot of a guest.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        created:
+          description: Created is for a snapshot that was selected by its age. It refuses one from another time, and one that contains a disk which the guest no longer has.
+          type: string
+          format: date-time
+        expired:
+          description: Expired refuses a snapshot that has not expired, or that contains a disk which the guest no longer has.
+          type: boolean
+        guest:
+          type: string
+        name:
+          description: required
+          type: string
     SnapshotDeleteRequest:
       description: Submits snapshot.delete. The type of the result is GuestSnapshotResult.
       x-result: GuestSnapshotResult
@@ -8691,7 +8984,7 @@ components:
       additionalProperties: false
       properties:
         args:
-          $ref: '#/components/schemas/GuestSnapshotArgs'
+          $ref: '#/components/schemas/SnapshotDeleteArgs'
         assume:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
@@ -8723,6 +9016,62 @@ components:
           type: string
         volume:
           description: '"vg/lv"'
+          type: string
+    SnapshotPruneArgs:
+      description: SnapshotPruneArgs deletes the old snapshots of a guest. One stays, with a warning, if it expires later, or contains a disk which the guest no longer has.
+      type: object
+      required: [guest, older_than]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        guest:
+          type: string
+        older_than:
+          description: seconds
+          type: integer
+          format: int64
+    SnapshotPruneRequest:
+      description: Submits snapshot.prune. The type of the result is SnapshotPruneResult.
+      x-result: SnapshotPruneResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/SnapshotPruneArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [snapshot.prune]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    SnapshotPruneResult:
+      description: SnapshotPruneResult is the result of snapshot.prune.
+      type: object
+      required: [guest, deleted]
+      properties:
+        deleted:
+          description: names, oldest first
+          type: array
+          items: {type: string}
+        guest:
           type: string
     SnapshotRepairArgs:
       description: SnapshotRepairArgs settles an interrupted snapshot command, and points a guest's definitions at its current layers.
@@ -9176,6 +9525,9 @@ components:
         advice:
           description: what an administrator can do
           type: string
+        by_command:
+          description: ByCommand is set if a command has the volume, and so releases it when it ends. Release 0.6.0 never sets it.
+          type: boolean
         state:
           description: predicate of the volume, such as "is used by guest vm1"
           type: string
@@ -9669,6 +10021,9 @@ components:
           description: estimated bytes that volume.compact would return; only for thin volumes
           type: integer
           format: int64
+        replaced:
+          description: a later image has taken the name of this template
+          type: boolean
         size:
           description: allocated bytes
           type: integer
@@ -9683,6 +10038,9 @@ components:
         template:
           description: no guest can write to it
           type: boolean
+        template_name:
+          description: For a template, the "vg/name" under which new guests get it, or got it until it was replaced.
+          type: string
         thin:
           description: the volume grows on demand
           type: boolean
@@ -9695,6 +10053,10 @@ components:
           format: int64
         used_by:
           description: one sentence per dependent guest; omitted from listings
+          type: array
+          items: {type: string}
+        users:
+          description: The names of the guests, on any host, that have this template as a backing image or in a drive; only with purposes=true.
           type: array
           items: {type: string}
         uuid:

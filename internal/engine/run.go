@@ -168,7 +168,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 	if full {
 		workers.Go(ctx, "survey", func(ctx context.Context) {
 			defer task.Begin(ctx)()
-			e.Lockspaces.Survey(ctx)
+			e.Lockspaces.SurveyPeriodically(ctx)
 			e.Monitor.Survey(ctx)
 			e.Drift.Detect(ctx, true)
 			e.prune(ctx)

@@ -96,8 +96,15 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) erro
 }
 
 // Survey refreshes the list of VGs and reports problems with their lockspaces.
-func (ls *Lockspaces) Survey(ctx context.Context) {
-	vgs, err := ls.Catalog.SurveyGroups(ctx)
+func (ls *Lockspaces) Survey(ctx context.Context) { ls.survey(ctx, ls.Catalog.Groups) }
+
+// SurveyPeriodically is Survey for the full pass, which also looks for a VG whose lock another host keeps.
+func (ls *Lockspaces) SurveyPeriodically(ctx context.Context) {
+	ls.survey(ctx, ls.Catalog.PeriodicGroups)
+}
+
+func (ls *Lockspaces) survey(ctx context.Context, list func(context.Context) ([]lvm.VG, error)) {
+	vgs, err := list(ctx)
 	if err != nil {
 		return
 	}

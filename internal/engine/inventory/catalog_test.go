@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/san/vgread"
 )
@@ -24,8 +26,9 @@ import (
 type sources struct {
 	*enginetest.Host
 	sequence  int64
-	noVersion bool   // as with a missing PV
-	textErr   error  // of reading the text
+	noVersion bool  // as with a missing PV
+	textErr   error // of reading the text
+	lvsErr    error
 	unlocked  bool   // LVM cannot lock the VG
 	duringLVS func() // runs after lvs has read the VG
 	reads     []string
@@ -93,7 +96,7 @@ func (s *sources) Inventory(context.Context, ...string) (vols []model.Volume, mi
 		unlocked.VGs = []string{"vg"}
 	}
 	s.duringLVS()
-	return vols, nil, unlocked, nil
+	return vols, nil, unlocked, s.lvsErr
 }
 
 func (s *sources) InventoryWithoutLock(context.Context, string) (vols []model.Volume, exists bool, err error) {
@@ -183,6 +186,25 @@ func TestDisplayTakesNoLockAndDecidesNothing(t *testing.T) {
 	assert.Equal(t, []string{"lvs"}, s.took())
 }
 
+func TestRunningGuestIsLocatedWhileItsVGIsUnreadable(t *testing.T) {
+	ct, s := newCatalog(t)
+	s.create("inactive")
+	s.Modes["a"] = model.ModeEX
+	names(t.Context(), t, ct)
+	s.noVersion = true
+	s.lvsErr = errors.New("the storage hangs")
+
+	rs := &Resolver{Catalog: ct, LVM: s}
+	for _, c := range []struct {
+		resolver *Resolver
+		lv       string
+		isFound  bool
+	}{{rs.ForRunningGuest(), "a", true}, {rs.ForRunningGuest(), "inactive", false}, {rs, "a", false}} {
+		_, err := c.resolver.list(t.Context(), "vg", []*Image{{Ref: domain.Ref{VG: "vg", LV: c.lv}}})
+		assert.Equal(t, c.isFound, err == nil, c.lv)
+	}
+}
+
 func TestForgottenRecordReturnsIfItStillExists(t *testing.T) {
 	ct, s := newCatalog(t)
 	const uuid = "4b1f2d6e-0000-4000-8000-000000000001"
@@ -197,7 +219,7 @@ func TestGroupsRunVGSOncePerUnusualVersionAndWhenItIsDue(t *testing.T) {
 	ct, s := newCatalog(t)
 	s.textErr = vgread.ErrUnusual
 	volumes := func() int {
-		groups, err := ct.SurveyGroups(t.Context())
+		groups, err := ct.PeriodicGroups(t.Context())
 		require.NoError(t, err)
 		return groups[0].Volumes
 	}

@@ -23,8 +23,8 @@ const (
 	reportInterval = 11 * time.Minute
 )
 
-// SurveyGroups is Groups for the periodic pass. It runs vgs, which raises and ends the alarms about locks, if it has a reason to.
-func (ct *Catalog) SurveyGroups(ctx context.Context) ([]lvm.VG, error) {
+// PeriodicGroups is Groups for the periodic pass. It runs vgs, which raises and ends the alarms about locks, if it has a reason to.
+func (ct *Catalog) PeriodicGroups(ctx context.Context) ([]lvm.VG, error) {
 	ct.mu.Lock()
 	reported := ct.reported
 	ct.mu.Unlock()

@@ -28,30 +28,7 @@ type Resolver struct {
 	// RecordVG returns the VG in which this host last saw a guest registered, or "".
 	RecordVG func(uuid string) string
 
-	listed map[string]listResult // nil unless it comes from Once
-}
-
-// Once returns a Resolver for one goroutine that lists each VG only once, for a loop over the disks of a guest.
-func (rs *Resolver) Once() *Resolver {
-	once := *rs
-	once.listed = map[string]listResult{}
-	return &once
-}
-
-type listResult struct {
-	inv *Listing
-	err error
-}
-
-func (rs *Resolver) list(ctx context.Context, vg string) (*Listing, error) {
-	if result, isListed := rs.listed[vg]; isListed {
-		return result.inv, result.err
-	}
-	inv, err := rs.Catalog.List(ctx, vg)
-	if rs.listed != nil {
-		rs.listed[vg] = listResult{inv, err}
-	}
-	return inv, err
+	listed map[string]listResult // nil unless it comes from ForRunningGuest
 }
 
 // Image is an image of a disk and, if it is managed, its volume.
@@ -126,7 +103,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
-		inv, err := rs.list(ctx, vg)
+		inv, err := rs.list(ctx, vg, byVG[vg])
 		if err != nil && rs.Scope.KnownLocal(vg) {
 			continue
 		}

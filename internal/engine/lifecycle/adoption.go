@@ -168,7 +168,7 @@ func (ad *Adopter) updateHolds(tx *hold.Tx, a *adoption, record *guestRecord) er
 // needsOf returns the volumes that a running guest uses, and whether any of its paths could not be resolved.
 func (ad *Adopter) needsOf(ctx context.Context, doc Document) (needs []model.Need, unresolved bool, failed error) {
 	var placed []inventory.Image
-	resolver := ad.Resolver.Once()
+	resolver := ad.Resolver.ForRunningGuest()
 	for i, w := range resolver.Walks(doc.Domain) {
 		disk := doc.Domain.Disks[i]
 		if disk.Job.Type == domain.JobBackup && len(ad.JobGuard.jobTargets(doc.Domain.UUID, disk)) == 0 {
