@@ -38,7 +38,21 @@ func parseMetadataLock(vg string, fields []string) (lock MetadataLock, held bool
 
 // MetadataHolders returns the hosts that hold the lock of a VG, like Holders for a volume.
 func (r *Reader) MetadataHolders(ctx context.Context, vg string) (holders []model.Holder, err error) {
-	for _, size := range leaseSizes() {
+	// sanlock fails where there is no lease, so the right size must come first.
+	sizes, err := withDisk(ctx, r, vg, func(ctx context.Context, disk leaseDisk) ([]int64, error) {
+		first, err := disk.lease(ctx, 0)(0)
+		if err != nil {
+			return nil, err
+		}
+		return possibleSizes(first), nil
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, err
+	}
+	if err != nil { // sanlock's tool can report why
+		sizes = leaseSizes()
+	}
+	for _, size := range sizes {
 		holders, err = r.Holders(ctx, vg, metadataPosition*size, metadataResource)
 		if err == nil || isProgramFailure(err) {
 			break

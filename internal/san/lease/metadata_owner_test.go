@@ -3,10 +3,14 @@ package lease
 import (
 	"bytes"
 	"encoding/binary"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/base/run/runtest"
 )
 
 // asMetadataLease renames a recorded lease.
@@ -55,11 +59,34 @@ func TestLeaseOfAFormerVGIsIgnored(t *testing.T) {
 	leases, _ := recorded(t, "4096")
 	owned := asMetadataLease(leases[0])
 	free := asMetadataLease(leases[3])
-	lockspace := make([]byte, block)
-	binary.LittleEndian.PutUint32(lockspace, hostMagic)
-	binary.LittleEndian.PutUint32(lockspace[8:], 0x80)
-
-	isOwned, err := MetadataIsOwned("vg_san", volumeWith(map[int64][]byte{0: lockspace, 66 << 20: free, 66 * 8 << 20: owned}))
+	isOwned, err := MetadataIsOwned("vg_san", volumeWith(map[int64][]byte{0: lockspaceOf8MiB(), 66 << 20: free, 66 * 8 << 20: owned}))
 	require.NoError(t, err)
 	assert.True(t, isOwned)
+}
+
+func lockspaceOf8MiB() []byte {
+	record := make([]byte, block)
+	binary.LittleEndian.PutUint32(record, hostMagic)
+	binary.LittleEndian.PutUint32(record[8:], 0x80)
+	return record
+}
+
+// The runner fails the test if sanlock is asked for a lease at the offset of another size.
+func TestMetadataHoldersWithLargeSectors(t *testing.T) {
+	leases, _ := recorded(t, "4096")
+	r := New(runtest.New(t), t.TempDir(), nil)
+	path := r.lockVolume("vg_san")
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	volume, err := os.Create(path)
+	require.NoError(t, err)
+	require.NoError(t, volume.Truncate(67*8<<20))
+	for offset, data := range map[int64][]byte{0: lockspaceOf8MiB(), 66 * 8 << 20: asMetadataLease(leases[3])} {
+		_, err := volume.WriteAt(data, offset)
+		require.NoError(t, err)
+	}
+	require.NoError(t, volume.Close())
+
+	holders, err := r.MetadataHolders(t.Context(), "vg_san")
+	require.NoError(t, err)
+	assert.Empty(t, holders)
 }
