@@ -109,7 +109,7 @@ func TestBackupListMarksDeletedGuestsAndShowsTheirSpace(t *testing.T) {
 		Directories: []api.DirectorySpace{{Dir: "/srv", Size: 10 << 30, Free: 3 << 30}},
 	})
 	require.NoError(t, err)
-	f.respond(api.RouteCommands, api.Command{ID: 1, State: string(model.StateCompleted), Finished: time.Now(), Answer: answer})
+	f.respond(api.RouteCommands+"/run", api.Command{ID: 1, State: string(model.StateCompleted), Finished: time.Now(), Answer: answer})
 
 	assert.Contains(t, succeed(t, "backup list"), "guest deleted on 2027-03-01, expires 2027-04-01 12:00:00")
 	assert.Equal(t, "GUEST BACKUPS SIZE DELETED UUID old 2 2.00 GiB 2027-03-01 12:00:00 1 web1 1 4.00 GiB - 2 "+
