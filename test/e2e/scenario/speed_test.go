@@ -22,7 +22,7 @@ func TestSpeed(t *testing.T) {
 	)
 	realLVM.run(t,
 		scenario{"commands", speedOfCommands, true},
-		scenario{"fifty_guests", speedOfFiftyGuests, true},
+		scenario{"hundred_guests", speedOfHundredGuests, true},
 	)
 }
 
@@ -87,7 +87,7 @@ lvchange -an vg_san/speed-flat vg_san/speed-base vg_san/speed-top`)
 		e.compare("pause_"+name, taken["pause "+name], taken["pause bare"], 1.2)
 	}
 	if e.c.Profile.Container {
-		e.compare("guest_migrate", taken["guest migrate"], taken["migrate bare"], 1.3)
+		e.compare("guest_migrate", taken["guest migrate"], taken["migrate bare"], 1.2)
 	}
 }
 
@@ -104,54 +104,86 @@ const createLinked = "virtlvm guest create --image vg_san/speed-template --linke
 
 // withLinkedGuests creates a template and the guests speed1 to speedN on it, and returns the function that removes them.
 func (e *env) withLinkedGuests(n int) (remove func()) {
-	e.must(e.a, "virtlvm volume create vg_san/speed-template --size 32M --thin && virtlvm volume template vg_san/speed-template")
+	e.must(e.a, "virtlvm volume create vg_san/speed-template --size 4M --thin && virtlvm volume template vg_san/speed-template")
 	e.must(e.a, fmt.Sprintf("for i in $(seq %d); do %s speed$i || exit; done", n, createLinked))
 	return func() { e.removeGuests("speed") }
+}
+
+// onOther is followed by a command for the second host. The connection is shared, as that between the daemons is.
+const onOther = "ssh -n -o ControlMaster=auto -o ControlPath=/run/speed.ssh -o ControlPersist=600 kvm-b "
+
+// The bare commands that do the work of guest create and guest delete for the guest that the shell variable g names.
+const (
+	bareCreate = "lvcreate -qq -y -aey -L 4M -n $g vg_san; " +
+		"qemu-img create -q -f qcow2 -u -b /dev/vg_san/speed-template -F qcow2 /dev/vg_san/$g 4M; " +
+		"lvchange -an vg_san/$g; virsh define /run/speed/$g.xml; " + onOther + "virsh define /run/speed/$g.xml"
+	bareDelete = "virsh undefine $g; " + onOther + "virsh undefine $g; lvremove -y vg_san/$g"
+)
+
+// withBareDefinitions writes the files that bareCreate needs for the guests speed-bare1 to speed-bareN, and returns the function that
+// removes them.
+func (e *env) withBareDefinitions(n int) (remove func()) {
+	bare := cluster.Guest{Name: "speed-bare", Disks: []cluster.Disk{{Source: "/dev/vg_san/speed-bare", Format: "qcow2"}}}
+	e.define(bare, e.a)
+	definition := e.must(e.a, "virsh dumpxml speed-bare | grep -v '<uuid>' && virsh -q undefine speed-bare >/dev/null")
+	for _, h := range e.hosts {
+		require.NoError(e, h.WriteFile(e.ctx, "/run/speed.xml", []byte(definition)))
+		e.must(h, fmt.Sprintf(`mkdir /run/speed && for i in $(seq %d); do
+sed -e "s/speed-bare/&$i/" -e "s|</name>|&<uuid>$(printf 5beed000-0000-4000-8000-%%012d $i)</uuid>|" /run/speed.xml >/run/speed/speed-bare$i.xml
+done`, n))
+	}
+	e.must(e.a, onOther+"true >/dev/null 2>&1")
+	return func() {
+		e.must(e.a, onOther+"-O exit")
+		for _, h := range e.hosts {
+			e.must(h, "rm -r /run/speed /run/speed.xml")
+		}
+	}
 }
 
 // speedOfCommands compares everyday commands with the bare commands that do their work, beside ten other guests.
 func speedOfCommands(e *env) {
 	defer e.withLinkedGuests(10)()
-	const (
-		// The connection is shared, as that between the daemons is.
-		onOther    = "ssh -o ControlMaster=auto -o ControlPath=/run/speed.ssh -o ControlPersist=60 kvm-b "
-		bareCreate = "lvcreate -qq -y -aey -L 32M -n speed-bare vg_san; " +
-			"qemu-img create -q -f qcow2 -u -b /dev/vg_san/speed-template -F qcow2 /dev/vg_san/speed-bare 32M; " +
-			"lvchange -an vg_san/speed-bare; virsh define /run/speed.xml; " + onOther + "virsh define /dev/stdin </run/speed.xml"
-		bareDelete = "virsh undefine speed-bare; " + onOther + "virsh undefine speed-bare; lvremove -y vg_san/speed-bare"
-	)
-	bare := cluster.Guest{Name: "speed-bare", Disks: []cluster.Disk{{Source: "/dev/vg_san/speed-bare", Format: "qcow2"}}}
-	e.define(bare, e.a)
-	e.must(e.a, "virsh dumpxml speed-bare >/run/speed.xml && virsh -q undefine speed-bare && "+onOther+"true >/dev/null 2>&1")
-	defer e.must(e.a, "rm /run/speed.xml; "+onOther+"-O exit")
+	defer e.withBareDefinitions(1)()
 
 	taken := samples{}
 	for range speedRounds {
-		e.sample(taken, "bare guest_create", e.a, bareCreate)
+		e.sample(taken, "bare guest_create", e.a, "g=speed-bare1; "+bareCreate)
 		e.sample(taken, "guest_create", e.a, createLinked+"speed0")
-		e.sample(taken, "bare guest_show", e.a, "lvs vg_san")
-		e.sample(taken, "guest_show", e.a, "virtlvm guest show speed0")
-		e.sample(taken, "bare guest_delete", e.a, bareDelete)
+		e.sample(taken, "bare guest_delete", e.a, "g=speed-bare1; "+bareDelete)
 		e.sample(taken, "guest_delete", e.a, "virtlvm guest delete speed0 --yes")
-		e.must(e.a, "for lv in one two; do lvcreate -qq -y -aey -L 32M -n speed-$lv vg_san && lvchange -an vg_san/speed-$lv || exit; done")
+		e.must(e.a, "for lv in one two; do lvcreate -qq -y -aey -L 4M -n speed-$lv vg_san && lvchange -an vg_san/speed-$lv || exit; done")
 		e.sample(taken, "bare volume_delete", e.a, "lvremove -y vg_san/speed-one")
 		e.sample(taken, "volume_delete", e.a, "virtlvm volume delete vg_san/speed-two --yes")
 	}
-	for _, name := range []string{"guest_create", "guest_delete", "volume_delete"} {
-		e.compare(name, taken[name], taken["bare "+name], 3)
+	for name, target := range map[string]float64{"guest_create": 2.5, "guest_delete": 3, "volume_delete": 2} {
+		e.compare(name, taken[name], taken["bare "+name], target)
 	}
-	e.compare("guest_show", taken["guest_show"], taken["bare guest_show"], 5)
 }
 
-// speedOfFiftyGuests compares the time for each of 50 guests that one command deletes with that for a single guest among them.
-func speedOfFiftyGuests(e *env) {
-	const singly, together = 3, 50
-	defer e.withLinkedGuests(together + singly)()
+// speedOfHundredGuests times the displays beside 100 registered guests and 300 volumes, and the deletion of half of these guests.
+func speedOfHundredGuests(e *env) {
+	const guests, deleted = 100, 50
+	defer e.withLinkedGuests(guests)()
+	defer e.withBareDefinitions(deleted)()
+	e.must(e.a, fmt.Sprintf("for i in $(seq %d); do lvcreate -qq -y -an -Zn -L 4M -n speed-spare$i vg_san || exit; done", guests))
+
 	taken := samples{}
-	for i := range singly {
-		e.sample(taken, "one", e.a, fmt.Sprintf("virtlvm guest delete speed%d --yes", together+1+i))
+	for range speedRounds {
+		e.sample(taken, "lvs", e.a, "lvs vg_san")
+		e.sample(taken, "show", e.a, "virtlvm guest show speed1")
+		e.sample(taken, "bare list", e.a, "lvs vg_san; virsh list --all")
+		e.sample(taken, "list", e.a, "virtlvm list")
 	}
-	e.sample(taken, "all", e.a, fmt.Sprintf("virtlvm guest delete $(seq -f speed%%g %d) --yes", together))
-	require.Equal(e, "speed-template", e.must(e.b, "lvs --noheadings -o lv_name vg_san | grep -E 'speed|record'"))
-	e.compareOnce("delete_each_of_fifty", taken["all"][0]/together, median(taken["one"]), 0.3)
+	e.compare("guest_show", taken["show"], taken["lvs"], 1)
+	e.compare("list", taken["list"], taken["bare list"], 1.5)
+
+	forEachBare := func(commands string) string {
+		return fmt.Sprintf("set -e; for g in $(seq -f speed-bare%%g %d); do %s; done", deleted, commands)
+	}
+	e.must(e.a, forEachBare(bareCreate))
+	e.sample(taken, "bare delete", e.a, forEachBare(bareDelete))
+	e.sample(taken, "delete", e.a, fmt.Sprintf("virtlvm guest delete $(seq -f speed%%g %d) --yes", deleted))
+	require.Equal(e, strconv.Itoa(guests-deleted), e.must(e.b, "lvs --noheadings -o lv_name vg_san | grep -cE 'speed[0-9]'"))
+	e.compareOnce("delete_fifty", taken["delete"][0], taken["bare delete"][0], 1)
 }
