@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	runner "virtlvm/internal/base/run"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -36,8 +37,9 @@ type member struct {
 // binding is one answer of pvs. It is immutable.
 type binding struct {
 	vgs       map[string][]member
-	outsiders []string // the accepted devices in no VG
-	err       error    // why there is no answer
+	outsiders []string      // the accepted devices in no VG
+	err       error         // why there is no answer
+	ended     time.Duration // uptime when pvs had answered, failed or timed out
 
 	// These were taken before pvs began.
 	generation uint64
@@ -96,6 +98,7 @@ func (r *Reader) bind(ctx context.Context) (*binding, error) {
 		if b.err != nil && ctx.Err() != nil {
 			return b.err
 		}
+		b.ended = r.Uptime()
 		b.classify(devices)
 		r.keep(b)
 		return nil
@@ -113,6 +116,9 @@ func (r *Reader) lastBinding() (_ *binding, isValid bool) {
 	defer r.mu.Unlock()
 	next.generation = r.generation
 	last := r.binding
+	if last != nil && last.mayStillHang(next.uptime) {
+		return last, true
+	}
 	if last == nil || last.generation != next.generation || last.config != next.config {
 		return next, false
 	}
@@ -120,10 +126,25 @@ func (r *Reader) lastBinding() (_ *binding, isValid bool) {
 	if last.err != nil {
 		life = faultyBindingLife
 	}
-	if next.uptime-last.uptime >= life {
+	if next.uptime-last.ended >= life {
 		return next, false
 	}
 	return last, true
+}
+
+// mayStillHang reports whether pvs has timed out recently, or is still running. Failing paths cause uevents, but each further pvs would
+// only delay the callers by another timeout, one after the other.
+func (b *binding) mayStillHang(uptime time.Duration) bool {
+	timeout, isLate := errors.AsType[*runner.TimeoutError](b.err)
+	if !isLate {
+		return false
+	}
+	select {
+	case <-timeout.Done:
+		return uptime-b.ended < faultyBindingLife
+	default:
+		return true
+	}
 }
 
 func (r *Reader) keep(b *binding) {

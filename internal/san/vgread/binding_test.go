@@ -149,3 +149,26 @@ func TestWarningOfPVSLeavesEverythingToLVM(t *testing.T) {
 		assert.NotEmpty(t, h.version("vg"))
 	})
 }
+
+func TestHangingPVSIsNotRepeated(t *testing.T) {
+	onHost(t, func(t *testing.T, h *host) {
+		h.hang = make(chan struct{})
+		for range 3 {
+			assert.Empty(t, h.version("vg"))
+			h.Rebind()
+			time.Sleep(bindingLife)
+		}
+		assert.Equal(t, 1, h.runs, "it is still running")
+
+		close(h.hang)
+		for range 3 {
+			assert.Empty(t, h.version("vg"))
+			h.Rebind()
+		}
+		assert.Equal(t, 2, h.runs, "it has just timed out")
+
+		h.hang = nil
+		time.Sleep(faultyBindingLife)
+		assert.NotEmpty(t, h.version("vg"))
+	})
+}

@@ -38,9 +38,10 @@ type host struct {
 	pvs     []lvm.Accepted
 	reports map[string]string // by program, if not made from pvs
 	warning string
-	owner   uint64 // of the lease of each VG
-	ring    uint64 // offset of the next text
-	runs    int    // of pvs
+	hang    chan struct{} // if set, pvs times out after a minute, and exits when this is closed
+	owner   uint64        // of the lease of each VG
+	ring    uint64        // offset of the next text
+	runs    int           // of pvs
 	reads   []string
 	// beforeRead may change the host.
 	beforeRead func(device string, offset int64)
@@ -71,6 +72,10 @@ func (h *host) Run(_ context.Context, cmd runner.Cmd) (runner.Result, error) {
 		return runner.Result{Stdout: []byte(report)}, nil
 	}
 	h.runs++
+	if h.hang != nil {
+		time.Sleep(time.Minute)
+		return runner.Result{}, &runner.TimeoutError{Argv: cmd.Argv(), Done: h.hang}
+	}
 	var rows []map[string]string
 	for _, pv := range h.pvs {
 		rows = append(rows, map[string]string{"pv_name": pv.Device, "pv_uuid": pv.PV, "vg_name": pv.VG})
