@@ -18,8 +18,13 @@ type Accepted struct {
 var expectedWarning = regexp.MustCompile(
 	`^WARNING: (Couldn't find device with uuid |VG \S+ (is missing PV|was missing PV|was previously updated while PV) )`)
 
+// harmlessWarning matches the lasting warnings that do not affect which device is which PV. Those of an old system disk would
+// otherwise leave every VG to lvs.
+var harmlessWarning = regexp.MustCompile(`^WARNING: (PV \S+ in VG \S+ is (using an old PV header|missing the used flag)|` +
+	`Device \S+ has size of \d+ sectors which is smaller|One or more devices used as PVs in VG \S+ have changed sizes)`)
+
 // AcceptedDevices lists the devices that LVM uses or would use, with one pvs that takes no lock. It fails if LVM warns of
-// anything but a missing PV, such as duplicates or inconsistent metadata.
+// duplicates, inconsistent metadata or anything unknown.
 func (l *LVM) AcceptedDevices(ctx context.Context) ([]Accepted, error) {
 	cmd := reportCmd("pvs", "pv_name,pv_uuid,vg_name")
 	cmd.Args = append(cmd.Args, "--all", "--nolocking")
@@ -30,7 +35,7 @@ func (l *LVM) AcceptedDevices(ctx context.Context) ([]Accepted, error) {
 	}
 	for line := range strings.Lines(string(res.Stderr)) {
 		line = strings.TrimSpace(line)
-		if strings.HasPrefix(line, "WARNING") && !expectedWarning.MatchString(line) {
+		if strings.HasPrefix(line, "WARNING") && !expectedWarning.MatchString(line) && !harmlessWarning.MatchString(line) {
 			return nil, fmt.Errorf("pvs printed %q", line)
 		}
 	}

@@ -172,3 +172,14 @@ func TestHangingPVSIsNotRepeated(t *testing.T) {
 		assert.NotEmpty(t, h.version("vg"))
 	})
 }
+
+func TestHarmlessWarningsOfPVSDoNotForceLVS(t *testing.T) {
+	onHost(t, func(t *testing.T, h *host) {
+		h.warning = `  WARNING: PV /dev/sda2 in VG root is using an old PV header, modify the VG to update.
+  WARNING: PV /dev/sda3 in VG root is missing the used flag in PV header.
+  WARNING: Device /dev/sda2 has size of 100 sectors which is smaller than corresponding PV size of 200 sectors. Was device resized?
+  WARNING: One or more devices used as PVs in VG root have changed sizes.
+`
+		assert.NotEmpty(t, h.version("vg"))
+	})
+}
