@@ -42,12 +42,12 @@ func UntilTick(ctx context.Context, period time.Duration) time.Duration {
 func TickView(ctx context.Context) context.Context {
 	c := clockOf(ctx)
 	if c == nil {
-		return view.New(ctx)
+		return view.ForObserver(ctx)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.view == nil || time.Since(c.viewAt) >= tickLength {
-		c.view = &view.View{}
+		c.view = &view.View{Observes: true}
 		c.viewAt = time.Now()
 	}
 	return view.With(ctx, c.view)

@@ -15,6 +15,8 @@ const maxAge = 15 * time.Second
 type View struct {
 	// Display is set if the results are only shown. If LVM must list a VG for them, it does not wait for the lock.
 	Display bool
+	// Observes is set if the results only lead to alarms, or to commands that make their own plans.
+	Observes bool
 	// batch is the token of the previews that share it; see Pool.JoinBatch.
 	batch string
 
@@ -66,6 +68,15 @@ func Ensure(ctx context.Context) context.Context {
 
 // ForDisplay returns a context with the empty view of a display.
 func ForDisplay(ctx context.Context) context.Context { return With(ctx, &View{Display: true}) }
+
+// ForObserver returns a context with an empty view that Observes.
+func ForObserver(ctx context.Context) context.Context { return With(ctx, &View{Observes: true}) }
+
+// OnlyObserves reports whether the view of a context serves an observer, or the previews of a batch.
+func OnlyObserves(ctx context.Context) bool {
+	v := Of(ctx)
+	return v != nil && (v.Observes || v.batch != "")
+}
 
 // IsDisplay reports whether the view of a context serves a display.
 func IsDisplay(ctx context.Context) bool {

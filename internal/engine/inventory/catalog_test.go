@@ -235,3 +235,18 @@ func TestGroupsRunVGSOncePerUnusualVersionAndWhenItIsDue(t *testing.T) {
 	assert.Equal(t, 2, volumes())
 	assert.Equal(t, []string{"vgs"}, s.took())
 }
+
+func TestOnlyObserversShareTheReportsOfAnIncompleteVG(t *testing.T) {
+	ct, s := newCatalog(t)
+	s.noVersion = true
+	listTwice := func(ctx context.Context) []string {
+		for range 2 {
+			_, err := ct.Groups(ctx)
+			require.NoError(t, err)
+			names(ctx, t, ct)
+		}
+		return s.took()
+	}
+	assert.Equal(t, []string{"vgs", "lvs"}, listTwice(view.ForObserver(t.Context())))
+	assert.Equal(t, []string{"vgs", "lvs", "vgs", "lvs"}, listTwice(view.New(t.Context())))
+}

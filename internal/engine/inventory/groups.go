@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/san/vgread"
@@ -20,7 +21,7 @@ func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
 // groupsAt returns the VGs of some versions or later ones. It runs vgs unless each is known from the last one, or from its text.
 func (ct *Catalog) groupsAt(ctx context.Context, versions map[string]vgread.Version) ([]lvm.VG, error) {
 	if versions == nil {
-		return ct.ReportGroups(ctx)
+		return ct.sharedGroups(ctx)
 	}
 	ct.mu.Lock()
 	reported := ct.reported.byVersion
@@ -29,7 +30,7 @@ func (ct *Catalog) groupsAt(ctx context.Context, versions map[string]vgread.Vers
 	var all []lvm.VG
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		if versions[name] == "" {
-			return ct.ReportGroups(ctx)
+			return ct.sharedGroups(ctx)
 		}
 		if vg, isUnchanged := reported[groupVersion{name, versions[name]}]; isUnchanged {
 			all = append(all, vg)
@@ -37,11 +38,20 @@ func (ct *Catalog) groupsAt(ctx context.Context, versions map[string]vgread.Vers
 		}
 		text := ct.readText(ctx, name)
 		if text == nil {
-			return ct.ReportGroups(ctx)
+			return ct.sharedGroups(ctx)
 		}
 		all = append(all, text.VG)
 	}
 	return all, nil
+}
+
+// sharedGroups is ReportGroups, but observers share one report.
+func (ct *Catalog) sharedGroups(ctx context.Context) ([]lvm.VG, error) {
+	if !view.OnlyObserves(ctx) {
+		return ct.ReportGroups(ctx)
+	}
+	all, err := view.Read(ctx, viewKey{ct, ""}, view.Stamp{At: ct.Uptime()}, func() ([]lvm.VG, error) { return ct.ReportGroups(ctx) })
+	return slices.Clone(all), err
 }
 
 // managed returns the names of the managed ones among some VGs, in order.

@@ -18,8 +18,8 @@ type viewKey struct {
 }
 
 // report lists a VG with lvs. LVM waits 23 seconds for a lock that another host keeps, so an operation accepts one Unlocked listing
-// until it changes the VG, and a display does not ask for the lock. The previews of a batch share any listing, because each of their
-// commands makes its plan again.
+// until it changes the VG, and a display does not ask for the lock. Observers share any listing: they decide nothing, and would
+// otherwise take the lock once for each guest while a PV is missing.
 func (ct *Catalog) report(ctx context.Context, vg string) (*Listing, error) {
 	key := viewKey{ct, vg}
 	now := view.Stamp{Version: ct.Queues.Changes(vg), At: ct.Uptime()}
@@ -31,8 +31,9 @@ func (ct *Catalog) report(ctx context.Context, vg string) (*Listing, error) {
 	}
 
 	inv, err := ct.Report(ctx, vg)
-	isPreview := view.BatchOf(ctx) != ""
-	if inv != nil && (inv.Unlocked || isPreview) {
+	isUnlocked := inv != nil && inv.Unlocked
+	isObserved := err == nil && view.OnlyObserves(ctx)
+	if isUnlocked || isObserved {
 		view.Offer(ctx, key, now, inv)
 	}
 	return inv, err

@@ -82,7 +82,7 @@ func (e *Expirer) Run(ctx context.Context) {
 func (e *Expirer) Pass(ctx context.Context) {
 	var items []Item
 	var unread error
-	task.Do(ctx, func() { items, unread = e.find(view.New(ctx)) })
+	task.Do(ctx, func() { items, unread = e.find(view.ForObserver(ctx)) })
 	tolerate.Log(ctx, "look for expired snapshots and backups", unread) // that storage has an alarm of its own
 
 	known := map[string]*attempts{}
