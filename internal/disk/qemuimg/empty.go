@@ -72,9 +72,11 @@ func (q Tool) writeEmpty(ctx context.Context, path string, spec ImageSpec, optio
 // tables. Nothing refers to the data behind the tables.
 func writeImage(volume *os.File, image []byte) error {
 	size, err := volume.Seek(0, io.SeekEnd)
-	if err != nil || size < int64(len(image)) || lockOutQEMU(volume) != nil {
+	if err != nil || size < int64(len(image)) || setQEMULocks(volume, unix.F_WRLCK) != nil {
 		return errNeedsQEMU
 	}
+	// Closing does not suffice: a program that is just being started has a copy of the descriptor.
+	defer setQEMULocks(volume, unix.F_UNLCK) //nolint:errcheck // the locks end with the last copy at the latest
 	return directio.WithBuffer(len(image), func(buffer []byte) error {
 		first := buffer[:directio.Block]
 		if len(image) > len(first) {
@@ -95,8 +97,8 @@ func writeDurably(volume *os.File, data []byte) error {
 	return volume.Sync()
 }
 
-// lockOutQEMU fails if a QEMU on this host has the volume open, and keeps any from opening it until it is closed. QEMU locks single
+// setQEMULocks with F_WRLCK fails if a QEMU on this host has the volume open, and keeps any from opening it. QEMU locks single
 // bytes from 100 and from 200 on; see RAW_LOCK_PERM_BASE in its block/file-posix.c.
-func lockOutQEMU(volume *os.File) error {
-	return unix.FcntlFlock(volume.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: 100, Len: 200})
+func setQEMULocks(volume *os.File, mode int16) error {
+	return unix.FcntlFlock(volume.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: mode, Start: 100, Len: 200})
 }

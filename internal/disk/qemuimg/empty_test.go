@@ -131,3 +131,15 @@ func TestImageThatQEMUHasOpenIsNotOverwritten(t *testing.T) {
 	require.NoError(t, in.Close())
 	require.NoError(t, user.Wait())
 }
+
+func TestCopyOfTheDescriptorDoesNotLockOutQEMU(t *testing.T) {
+	path := usedVolume(t, 1<<20)
+	volume, err := openFile(path)
+	require.NoError(t, err)
+	defer volume.Close()
+	image, ok := encodeEmpty(ImageSpec{Size: 1 << 30}, nil)
+	require.True(t, ok)
+
+	require.NoError(t, writeImage(volume, image))
+	qemu(t, "qemu-img", "check", "-fqcow2", path)
+}
