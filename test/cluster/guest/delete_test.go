@@ -403,6 +403,7 @@ func TestUnmarkedDeletionEndsWithItsLocks(t *testing.T) {
 	v, err = r.Kind(r.B, w.Kind).Investigate(ctx, w.Command)
 	require.NoError(t, err)
 	assert.Contains(t, v.Reason, "before it had deleted anything")
+	assert.Contains(t, v.Reason, "issue_discards")
 	r.RunOnce(r.B)
 	returnHost(r, r.A)
 	assert.Contains(t, w.End().Reason, "was not deleted")

@@ -232,13 +232,20 @@ func (k deleter) finish(ctx context.Context, r *run) error {
 	return kind.DoneWith(p.summary()...)
 }
 
+// discardCaveat is for a deletion without a mark whose lvremove may have been interrupted. LVM discards before it commits.
+const discardCaveat = " (if lvm.conf sets issue_discards, its disks may have lost data already)"
+
 // abort ends a command that has not reached its commit point.
 func (k deleter) abort(ctx context.Context, r *run) error {
 	err := k.Records().RemoveIfEmpty(ctx, r.Owner(), r.Plan.UUID)
 	if kind.IsTransient(ctx, err) {
 		return err
 	}
-	reason := cmp.Or(r.Status.StartErr, errors.New("the command was interrupted; repeat it"))
+	interrupted := "the command was interrupted; repeat it"
+	if r.Plan.Checked {
+		interrupted += discardCaveat
+	}
+	reason := cmp.Or(r.Status.StartErr, errors.New(interrupted))
 	return kind.Failed("guest %s was not deleted: %v", r.Plan.Guest, reason)
 }
 
@@ -256,13 +263,15 @@ func (k deleter) judge(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
+	var caveat string
 	if reached == uncommitted && p.removesAtOnce() {
+		caveat = discardCaveat
 		if err := k.Locking().LeftByExecutor(ctx, r.Command, remaining[0]); err != nil {
 			return kind.Undecided("the command may still be running: %v", err)
 		}
 	}
 	if reached == uncommitted {
-		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command", r.Executor, p.Guest)
+		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command%s", r.Executor, p.Guest, caveat)
 	}
 
 	_, err = k.find(ctx, p.query())
