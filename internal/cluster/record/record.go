@@ -86,14 +86,20 @@ func (s Store) Find(ctx context.Context, guest string) (Record, error) {
 
 // named returns the records with a guest name, and an error if the name in any record is unreadable.
 func (s Store) named(ctx context.Context, all []model.Volume, name string) (found []model.Volume, unreadable error) {
+	segments := map[string]map[string][]lvm.Extent{} // by VG; each request for them can run lvs
 	for _, v := range all {
 		if _, ok := v.HasTagOf(model.TagRecord); !ok {
 			continue
 		}
+		if segments[v.VG] == nil {
+			var failure error
+			segments[v.VG], failure = s.Engine.Segments(ctx, v.VG)
+			tolerate.Log(ctx, "locate the volumes of a volume group", failure) // read tries again
+		}
 		var h header
-		r, err := s.reader(ctx, v)
-		if err == nil {
-			h, _, err = readHeader(r, v.ID.LV)
+		err := error(errNotLocated)
+		if own := segments[v.VG][v.LV]; len(own) > 0 {
+			h, _, err = readHeader(segmentReader(ctx, s.Root, own), v.ID.LV)
 		}
 		rec := Record{Name: h.guest()}
 		if err != nil { // it may have been created, moved or removed meanwhile
