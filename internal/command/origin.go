@@ -144,7 +144,8 @@ func (m *Manager) call(ctx context.Context, host, route string, in, out any) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err = m.Peers.Call(ctx, host, route, in, out); err != nil && api.KindOf(err) == api.KindUnreachable {
+	err = m.Peers.Call(ctx, host, route, in, out)
+	if api.KindOf(err) == api.KindUnreachable && !api.Answered(err) { // an answer can be about a third host
 		m.mu.Lock()
 		m.unreachableSince[host] = m.Now()
 		m.mu.Unlock()

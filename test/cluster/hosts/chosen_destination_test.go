@@ -2,7 +2,6 @@ package hosts
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -18,7 +17,7 @@ func TestMigrationChoosesItsDestination(t *testing.T) {
 		f.ok("guest start app --on kvm-a")
 		f.refused("guest migrate app --offline", "specify --to-host")
 		f.refused("guest migrate app kvm-x", "kvm-x")
-		time.Sleep(time.Minute) // until the origin asks kvm-a again, which has reported an unreachable host
+		f.refused("guest migrate app kvm-y", "kvm-y") // kvm-a has answered, so the origin asks it again at once
 
 		f.ok("guest set app --hosts kvm-a")
 		f.refused("guest migrate app", "no host can take it")
