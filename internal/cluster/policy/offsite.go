@@ -113,6 +113,17 @@ func (d Document) ForgetOffsite(remote string) {
 	}
 }
 
+// ForgetCopy removes the results for the copy of one guest in a remote, and reports whether there were any.
+func (d Document) ForgetCopy(uuid, remote string) bool {
+	g := d.Guests[uuid]
+	if _, isRecorded := g.Offsite[remote]; !isRecorded {
+		return false
+	}
+	delete(g.Offsite, remote)
+	d.Put(uuid, g)
+	return true
+}
+
 // HasBooted reports whether the agent of a guest has connected in any test.
 func (g Guest) HasBooted() bool {
 	for _, known := range g.Offsite {

@@ -36,6 +36,14 @@ func (k copier) recordUpload(ctx context.Context, r *directoryRun, id string) {
 	}
 }
 
+// forgetCopy keeps 'backup status' from showing a copy that a removal has deleted, or may have begun to delete.
+func (k directoryCommand) forgetCopy(ctx context.Context, p directoryPlan) {
+	if p.Remote == "" {
+		return
+	}
+	backups.UpdateKnownGuests(ctx, k.Deps, func(d policy.Document) bool { return d.ForgetCopy(p.UUID, p.Remote) })
+}
+
 // encryptionOf returns api.CopyProof.Encryption. A cloud-init seed and the NVRAM cannot be encrypted, and do not count as disks.
 func (k copier) encryptionOf(ctx context.Context, repo backupdir.Repo, m backupdir.Manifest, remote string) (string, error) {
 	config, err := k.Remotes().Config()

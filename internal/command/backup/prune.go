@@ -143,6 +143,7 @@ func (k directoryCommand) finishRemoval(ctx context.Context, r *directoryRun, ac
 	var result api.BackupPruneResult
 	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &result)
 	k.reportDamage(ctx, r.Plan, result.Removed == 0)
+	k.forgetCopy(ctx, r.Plan)
 	if err != nil {
 		return err
 	}

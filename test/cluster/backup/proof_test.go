@@ -209,3 +209,18 @@ func TestDamagedOffsiteCopyIsNotVerified(t *testing.T) {
 		requireUnmet(s, terms, "offsite", "offsite-verified")
 	})
 }
+
+func TestDeletedOffsiteCopyProvesNothing(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		remote := t.TempDir()
+		withTwoBackups(s, api.BackupPolicySetArgs{CopyTo: &remote})
+		s.SetPolicy(api.BackupPolicySetArgs{CopyTo: new("")})
+		requireUnmet(s, "offsite=26h")
+
+		s.Must(api.KindBackupDelete, api.BackupDeleteArgs{Guest: "vm1", All: true, FromRemote: api.FromRemote{Remote: remote}})
+		assert.Empty(t, requireUnmet(s, "offsite=26h", "offsite").Copies)
+		_, unmet := proofOf(s, "vm2", "offsite=26h")
+		assert.Empty(t, unmet)
+	})
+}
