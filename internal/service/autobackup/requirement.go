@@ -30,6 +30,9 @@ func unmetByCopies(r parse.BackupRequirement, copies []api.CopyProof, now time.T
 	if len(copies) == 0 {
 		return unmetByCopy(r, api.CopyProof{}, now)
 	}
+	if r.Encrypted && r.Offsite == 0 { // the copy in a remote that is no longer used would meet it for ever
+		copies = copies[:1]
+	}
 	if slices.ContainsFunc(copies, func(c api.CopyProof) bool { return len(unmetByCopy(r, c, now)) == 0 }) {
 		return nil
 	}

@@ -32,6 +32,7 @@ func TestUnmet(t *testing.T) {
 		{"encrypted", copies(api.CopyProof{Remote: "a:", Latest: recent}), "encrypted: that is unknown until the next upload to a:"},
 		{"offsite=26h", copies(api.CopyProof{Remote: "a:", Latest: recent, Damage: "x"}), "offsite: the copy in a: is damaged"},
 		{"offsite=26h,encrypted", copies(plain, api.CopyProof{Latest: recent, Encryption: api.EncryptedByDisks}), ""},
+		{"encrypted", copies(plain, api.CopyProof{Latest: old, Encryption: api.EncryptedByRemote}), "encrypted: neither a: nor all disks are"},
 		{
 			"offsite=26h,encrypted", copies(plain, api.CopyProof{Latest: old, Encryption: api.EncryptedByRemote}),
 			"encrypted: neither a: nor all disks are",
