@@ -102,7 +102,7 @@ func groupByGuest(all []api.BackupStatus) (guests []backedUpGuest) {
 		key := [2]string{s.Guest, s.UUID}
 		if _, isListed := index[key]; !isListed {
 			index[key] = len(guests)
-			guests = append(guests, backedUpGuest{name: s.Guest, BackupProof: *s.Proof})
+			guests = append(guests, backedUpGuest{name: s.Guest, BackupProof: *cmp.Or(s.Proof, &api.BackupProof{})})
 		}
 		guests[index[key]].entries = append(guests[index[key]].entries, s)
 	}

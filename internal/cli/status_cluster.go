@@ -117,11 +117,11 @@ func guestLines(all api.ClusterGuests) []string {
 	}
 }
 
-// backupLines counts a guest once for each of its policies.
+// backupLines counts each guest with the worst state among its policies and their uploads.
 func backupLines(all []api.BackupStatus) []string {
 	states := tally{}
-	for _, s := range all {
-		states.add(s.State, s.Guest)
+	for _, g := range groupByGuest(all) {
+		states.add(g.state(), g.name)
 	}
 	return []string{"Backups: " + states.describe("ok", "due", "pending")}
 }

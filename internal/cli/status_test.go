@@ -74,3 +74,12 @@ func TestHelpDescribesCommonOptionsOnce(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(succeed(t, "help all"), text))
 	assert.NotRegexp(t, "events|hooks", succeed(t, "help"))
 }
+
+func TestStatusCountsNoGuestAsOKWhoseUploadFails(t *testing.T) {
+	assert.Equal(t, []string{"Backups: 1 ok, 1 failed (db), 1 overdue (web)"}, backupLines([]api.BackupStatus{
+		{Guest: "app", Policy: "hourly", State: api.BackupOK},
+		{Guest: "app", Policy: "nightly", State: api.BackupOK},
+		{Guest: "db", State: api.BackupOK, Copy: &api.BackupCopyStatus{State: api.CopyFailed}},
+		{Guest: "web", State: api.BackupOK, Copy: &api.BackupCopyStatus{State: api.CopyBehind}},
+	}))
+}
