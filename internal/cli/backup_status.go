@@ -281,7 +281,7 @@ func (p *program) judgeRequirement(c *cli.Context, guests []backedUpGuest, isNam
 	}
 
 	if !isNamed {
-		if err := checkAllGuestsListed(c); err != nil {
+		if err := checkAllGuestsListed(c, guests); err != nil {
 			return err
 		}
 	}
@@ -291,11 +291,18 @@ func (p *program) judgeRequirement(c *cli.Context, guests []backedUpGuest, isNam
 	return nil
 }
 
-// checkAllGuestsListed fails if a host may have guests that no list contains.
-func checkAllGuestsListed(c *cli.Context) error {
+// checkAllGuestsListed fails if the cluster may have other guests than those that were judged.
+func checkAllGuestsListed(c *cli.Context, judged []backedUpGuest) error {
 	cluster, err := askCluster(c, (*client.Client).ClusterGuests)
 	if err != nil {
 		return err
+	}
+	for _, g := range cluster.Guests { // its host may have been silent only during the first query
+		isJudged := slices.ContainsFunc(judged, func(j backedUpGuest) bool { return j.entries[0].UUID == g.UUID })
+		if !isJudged && !strings.HasPrefix(g.Name, api.TestGuestPrefix) {
+			return exitStatus{api.ExitProblems, api.Errorf(api.KindUnknown,
+				"the requirement is not proven for guest %s, which has appeared meanwhile; repeat the command", g.Name)}
+		}
 	}
 	absent := slices.Concat(cluster.Unreachable, cluster.Down)
 	if len(absent) == 0 {

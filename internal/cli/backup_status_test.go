@@ -37,3 +37,16 @@ func TestBackupStatusKeepsEachProofIn80Columns(t *testing.T) {
 		"web failed 25h damaged none none no",
 	}, lines)
 }
+
+func TestRequirementFailsForAGuestThatWasNotJudged(t *testing.T) {
+	f := newFakeCluster(t)
+	f.respond(api.RouteBackupStatus, []api.BackupStatus{{Guest: "db", UUID: "1", State: api.BackupOK, Proof: &api.BackupProof{}}})
+	guests := []api.ClusterGuest{{Name: "db", UUID: "1"}, {Name: api.TestGuestPrefix + "0", UUID: "2"}}
+	f.respond(api.RouteClusterGuests, api.ClusterGuests{Guests: guests})
+	succeed(t, "backup status --require age=26h")
+
+	f.respond(api.RouteClusterGuests, api.ClusterGuests{Guests: append(guests, api.ClusterGuest{Name: "web", UUID: "3"})})
+	code, out := execute("backup status --require age=26h")
+	assert.Equal(t, api.ExitProblems, code)
+	assert.Contains(t, out, "not proven for guest web")
+}
