@@ -36,11 +36,12 @@ func (d Deletion) EndOf(p api.BackupPolicy, place string) time.Time {
 	return d.At.Add(time.Duration(p.KeepDeleted) * time.Second)
 }
 
-// Expiry returns when a backup in a place expires because its guest was deleted, or zero if it stays. Only the policy that has made a
-// backup can end it.
+// Expiry returns when a backup in a place expires because its guest was deleted, or zero if it stays. Only the policy that has made or
+// allowed a backup can end it.
 func (d Document) Expiry(m backupdir.Manifest, place string) time.Time {
-	p, exists := d.Policies[m.Policy]
-	isOwn := exists && backupdir.Rules{Policy: p.Name, Since: p.Created}.Covers(m)
+	p, exists := d.Policies[m.Owner()]
+	rules := backupdir.Rules{Policy: p.Name, Since: p.Created}
+	isOwn := exists && (rules.Covers(m) || rules.Allowed(m))
 	if !isOwn {
 		return time.Time{}
 	}
