@@ -114,7 +114,8 @@ func (u *Upload) expiredChains(latest backupdir.Entry, kept backupdir.Catalog) [
 }
 
 // retained applies the rules of each policy to its own backups. Any other backup stays while the directory has it. No command
-// deletes it in the remote, so the rules are then applied to such backups among themselves.
+// deletes it in the remote, so the rules are then applied to such backups among themselves. Those of operators take no part, because
+// they would displace the others.
 func (u *Upload) retained(backups backupdir.Catalog) (backupdir.Catalog, error) {
 	kept := backups.Where(backupdir.Entry.Unknown)
 	if len(kept) > 0 {
@@ -130,8 +131,9 @@ func (u *Upload) retained(backups backupdir.Catalog) (backupdir.Catalog, error) 
 	stillLocal := others.Where(func(entry backupdir.Entry) bool { return slices.Contains(u.local, entry.ID) })
 	kept = append(kept, stillLocal...)
 
+	manual := others.Where(func(entry backupdir.Entry) bool { return entry.OperatorPolicy == "" })
 	for _, rules := range u.Keep {
-		byRules, err := retainedBy(rules, backups, others)
+		byRules, err := retainedBy(rules, backups, manual)
 		if err != nil {
 			return nil, err
 		}

@@ -24,6 +24,15 @@ func TestExpiry(t *testing.T) {
 			want := []string{scheduled, s.save(true).Latest, s.save(true).Latest}
 			assert.Equal(t, want, s.intact())
 		},
+		"the backup of an operator displaces none": func(t *testing.T, s *quickSite) {
+			scheduled := s.save(true).Latest
+			s.policy = ""
+			manual := s.save(true).Latest
+			require.NoError(t, os.RemoveAll(s.Path))
+			s.operatorPolicy = "nightly"
+			want := []string{scheduled, manual, s.save(true).Latest}
+			assert.Equal(t, want, s.intact())
+		},
 		"the last copy of a disk stays": func(t *testing.T, s *quickSite) {
 			s.disks = []string{"vda", "vdb"}
 			s.save(true)

@@ -27,6 +27,8 @@ type quickSite struct {
 	now    time.Time
 	policy string   // of the next backups
 	disks  []string // which all have the same content
+
+	operatorPolicy string // of the next backups
 }
 
 func newQuickSite(t *testing.T, far *farSide, keep int) *quickSite {
@@ -53,7 +55,7 @@ func (s *quickSite) backUp(full bool) {
 	id = fmt.Sprintf("%s%.3x", id[:len(id)-6], sha256.Sum256(fmt.Append(nil, s.settings.Cluster, len(s.Content)))) // reproducible
 	parent, _, err := s.Parent(ctx, s.UUID)
 	require.NoError(s.t, err)
-	m := backupdir.Manifest{ID: id, Guest: s.Name, UUID: s.UUID, Created: s.now, Policy: s.policy}
+	m := backupdir.Manifest{ID: id, Guest: s.Name, UUID: s.UUID, Created: s.now, Policy: s.policy, OperatorPolicy: s.operatorPolicy}
 	require.NoError(s.t, s.Repo.Begin(ctx, &m, s.XML, nil))
 	content := make([]byte, blocks*s.block)
 	offset := len(s.Content) % blocks * s.block
