@@ -125,6 +125,21 @@ func (e *env) awaitAll(reached func(api.BackupStatus) bool) {
 	})
 }
 
+// bootOffsiteCopy shows that db meets a requirement only once its encrypted copy has booted, and that the other guests still do not.
+func (e *env) bootOffsiteCopy() {
+	const audit = "virtlvm backup status %s --require age=26h,verified=7d,booted=30d,offsite=26h,offsite-booted=1h,encrypted; test $? = %d"
+	assert.Contains(e, e.step(e.b, fmt.Sprintf(audit, "db", api.ExitProblems)),
+		"db does not meet booted: no boot is recorded; offsite-booted: no boot is recorded\n")
+	assert.Contains(e, e.step(e.b, "virtlvm backup test db --remote offsite:"), "has booted")
+	for _, h := range e.hosts {
+		e.until(h, fmt.Sprintf(audit, "db", 0))
+	}
+
+	all := e.step(e.a, fmt.Sprintf(audit, "", api.ExitProblems))
+	assert.Regexp(e, `(?m)^db +nightly .* remote$`, all)
+	assert.Contains(e, all, "guests that meet the requirement: 1 of 5")
+}
+
 // siteLoss restores five guests on new hosts after their share, their hosts and their SAN are gone, and after the hosts'
 // credentials have been used against the bucket.
 func siteLoss(first *env) {
@@ -152,8 +167,7 @@ func siteLoss(first *env) {
 	}
 	e.awaitAll(func(s api.BackupStatus) bool { return s.Copy.State == api.CopyOK })
 	e.step(e.b, "virtlvm backup status && virtlvm backup verify --remote offsite:")
-	assert.Contains(e, e.step(e.b, "virtlvm backup test db --remote offsite:"), "has booted")
-	e.step(e.b, "virtlvm backup status db --require age=26h,verified=7d,booted=30d,offsite=26h,offsite-booted=1h,encrypted")
+	e.bootOffsiteCopy()
 	assert.Equal(e, "10", e.must(e.b, "virtlvm backup list db --remote offsite: | grep -c ^db"))
 	e.until(e.b, "test $(ls "+share+"/db/*.manifest.json | wc -l) = 3")
 
