@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 
 func TestLinux(t *testing.T) {
 	run(t, scenario{"life_cycle", linuxLifeCycle, true}, scenario{"import_ova", importOVA, true}, scenario{"convert_ova", convertOVA, true},
-		scenario{"static_addresses", staticAddresses, true})
+		scenario{"static_addresses", staticAddresses, true}, scenario{"clock_after_pause", clockAfterPause, true})
 }
 
 // inventoryScript lists what a guest can leave in the VG and on a host. libvirt keeps its DHCP leases and the
@@ -106,6 +107,29 @@ func linuxLifeCycle(e *env) {
 	e.step(first, "virtlvm guest delete "+name+" --yes")
 	assert.Equal(e, before, e.inventory())
 	assert.Contains(e, e.must(second, "virtlvm backup verify --dir "+backups), "verified: 2")
+}
+
+// clockAfterPause puts the clock of a guest back as a long pause would, and expects the time of the host after each kind of resume.
+func clockAfterPause(e *env) {
+	const name = "sleeper"
+	const lag = 2 * 3600 // seconds
+	defer e.removeLinux(name)
+	e.step(e.a, "virtlvm guest create "+name+" --image "+e.cloudFile(e.a, "debian.qcow2")+" --vg "+cluster.VG+
+		" --memory 512M --ssh-key "+linuxKey+" --start")
+	g := e.linux(name).ready()
+	testLag := fmt.Sprintf(`shown=$(%s) && test $(($(date +%%s) - shown))`, g.ssh("date +%s"))
+
+	for _, pause := range []string{
+		"virtlvm guest pause %[1]s && virtlvm guest resume %[1]s",
+		"virsh suspend %[1]s && virsh resume %[1]s",
+	} {
+		g.must(fmt.Sprintf("date -s @$(($(date +%%s) - %d))", lag))
+		e.must(g.host, fmt.Sprintf("%s -gt %d", testLag, lag/2))
+		e.step(g.host, fmt.Sprintf(pause, name))
+		e.slowlyOn(g.host, fmt.Sprintf("%s -lt %d", testLag, lag/10))
+	}
+	g.stop()
+	e.step(e.a, "virtlvm guest delete "+name+" --yes")
 }
 
 // importOVA boots the cloud image from an appliance, which has no cloud-init seed and so no key to log in with.
