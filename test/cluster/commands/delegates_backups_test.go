@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/test/cluster/suite"
 )
 
@@ -86,5 +87,22 @@ func TestBackupOfAnOperatorGivesWay(t *testing.T) {
 			assert.Contains(s, s.operator.refused("command watch "+id), "interrupted for a guest")
 			assert.Equal(s, "p", s.takers())
 		}
+	})
+}
+
+func TestOperatorTakesNoBackupUnderARestoredPolicy(t *testing.T) {
+	suite.Ordinary(t)
+	withTeams(t, func(s teams) {
+		s.ok("backup policy set nightly --schedule never --guests own --operator-backups 1 --dir " + s.sim.Dir)
+		_, err := s.sim.Cluster.Hosts["kvm-b"].Node().Deps().BackupStore().UpdatePolicies(ctx, "suspend", func(d policy.Document) {
+			restored := d.Policies["nightly"]
+			restored.Resume = &api.Schedules{Schedule: api.Never, Verify: api.Never}
+			d.Policies["nightly"] = restored
+		})
+		require.NoError(s, err)
+		assert.Contains(s, s.operator.refused("backup create own"), "suspended since the restore of the cluster")
+
+		s.ok("backup policy set nightly --resume")
+		s.operator.ok("backup create own")
 	})
 }

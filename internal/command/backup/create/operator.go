@@ -48,6 +48,11 @@ func (k backupCreate) planForOperator(ctx context.Context, p *createPlan, src so
 		if policy.OperatorBackups == 0 {
 			continue
 		}
+		if policy.Resume != nil { // in a drill, its directory may be that of the original cluster
+			refusal = refuse.BadRequest("policy %s is suspended since the restore of the cluster; ask root to run %s",
+				name, api.Advise("virtlvm backup policy set %s --resume", name))
+			continue
+		}
 		repo, err := k.selectDirectory(asRoot, backups.Place{Dir: policy.Dir, Mount: policy.Mount}, src)
 		if err != nil {
 			return err
