@@ -209,7 +209,10 @@ func TestDeleteAllRefusesAnAmbiguousName(t *testing.T) {
 		assertRefused("vm1", "several guests have had the name vm1")
 		assertRefused("vm*", "no backup")
 		for _, a := range []api.BackupDeleteArgs{
-			{}, {All: true, Backup: s.Backups("vm1")[0].ID}, {All: true, Expired: true}, {All: true, Dependents: true},
+			{},
+			{All: true, Backup: s.Backups("vm1")[0].ID},
+			{All: true, Expired: true},
+			{All: true, Dependents: true},
 			{Backup: s.Backups("vm1")[0].ID, FromRemote: api.FromRemote{Remote: remote}},
 		} {
 			a.Guest = cluster.UUID(2)
