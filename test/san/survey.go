@@ -26,7 +26,7 @@ func (h *hostState) setting(name string) (string, bool) {
 	values := map[string]string{
 		"use_lvmlockd": "1", "lvmlockctl_kill_command": `""`, "sanlock_lv_extend": "256", "scan_lvs": "0",
 		"host_id": strconv.Itoa(h.ID), "use_watchdog": "1", "activation": "1", "test": "0", "volume_list": "",
-		"io_memory_size": "8192", "archive_dir": `"/etc/lvm/archive"`,
+		"issue_discards": "0", "io_memory_size": "8192", "archive_dir": `"/etc/lvm/archive"`,
 	}
 	maps.Copy(values, h.Conf)
 	v, ok := values[name]

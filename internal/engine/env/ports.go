@@ -53,6 +53,7 @@ type LVM interface {
 	Placement(ctx context.Context, vols []model.Volume, starts map[string]int64) (lvm.Placement, error)
 	VGsWithoutLock(context.Context) ([]lvm.VG, error)
 	InventoryWithoutLock(ctx context.Context, vg string) (vols []model.Volume, exists bool, err error)
+	Config(ctx context.Context, names ...string) (map[string]string, error)
 	OpenCounts(context.Context) (map[string]int, error)
 	Table(ctx context.Context, device string) (lvm.Table, error)
 }

@@ -175,6 +175,14 @@ func (ed *Editor) remaining(ctx context.Context, vols []model.Volume) (left []mo
 	return left, nil
 }
 
+// RemovalMayDiscard reports whether lvremove may discard the data of a volume. It does so before it commits, so a crash can leave a
+// damaged volume that looks intact.
+func (ed *Editor) RemovalMayDiscard(ctx context.Context) bool {
+	settings, err := ed.Inspector.LVM.Config(ctx, "devices/issue_discards")
+	tolerate.Log(ctx, "read the setting issue_discards", err)
+	return settings["issue_discards"] != "0"
+}
+
 // SoleUser returns nil if only the command holds the volumes and nothing has them open.
 func (ed *Editor) SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error {
 	if err := ed.soleHolder(w, vols); err != nil {

@@ -389,6 +389,16 @@ func TestGuestDeleteMarksWhatItCannotRemove(t *testing.T) {
 	deleted(r)
 }
 
+// LVM discards before it commits, so the host may fail between the two.
+func TestDeletionIsMarkedIfLVMDiscards(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	require.NoError(t, r.A.SAN.Set("issue_discards", "1"))
+	started(r, rig.DeleteVM1)
+	failHost(r, r.A)
+	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "incomplete")
+}
+
 // Without a mark, only the locks keep the guest from starting.
 func TestUnmarkedDeletionEndsWithItsLocks(t *testing.T) {
 	suite.Ordinary(t)
@@ -403,7 +413,6 @@ func TestUnmarkedDeletionEndsWithItsLocks(t *testing.T) {
 	v, err = r.Kind(r.B, w.Kind).Investigate(ctx, w.Command)
 	require.NoError(t, err)
 	assert.Contains(t, v.Reason, "before it had deleted anything")
-	assert.Contains(t, v.Reason, "issue_discards")
 	r.RunOnce(r.B)
 	returnHost(r, r.A)
 	assert.Contains(t, w.End().Reason, "was not deleted")

@@ -23,7 +23,7 @@ import (
 // Steps:
 //  1. Start locks the guest's own volumes and its record, and repeats the survey under these locks.
 //  2. It tags the volumes to be deleted as incomplete and with the command's mark. If there are none, it marks the record. If one
-//     lvremove deletes them all, it only notes in the plan that they are checked, and they are marked if that lvremove fails.
+//     lvremove deletes them all without a discard, it only notes in the plan that they are checked. They are marked if that fails.
 //  3. Finish has a job zero the volumes if that is wanted, and removes them.
 //  4. It turns the volumes that stay into ordinary ones.
 //  5. It removes the definitions on all hosts, and last the record.
@@ -80,7 +80,7 @@ func (k deleter) start(ctx context.Context, r *run) error {
 	if err := k.Engine.SoleUser(ctx, w, doomed...); err != nil {
 		return err
 	}
-	if !p.removesAtOnce() {
+	if !p.removesAtOnce() || k.Engine.RemovalMayDiscard(ctx) {
 		return k.markAll(ctx, w, p, doomed)
 	}
 	p.Checked = true
@@ -232,20 +232,13 @@ func (k deleter) finish(ctx context.Context, r *run) error {
 	return kind.DoneWith(p.summary()...)
 }
 
-// discardCaveat is for a deletion without a mark whose lvremove may have been interrupted. LVM discards before it commits.
-const discardCaveat = " (if lvm.conf sets issue_discards, its disks may have lost data already)"
-
 // abort ends a command that has not reached its commit point.
 func (k deleter) abort(ctx context.Context, r *run) error {
 	err := k.Records().RemoveIfEmpty(ctx, r.Owner(), r.Plan.UUID)
 	if kind.IsTransient(ctx, err) {
 		return err
 	}
-	interrupted := "the command was interrupted; repeat it"
-	if r.Plan.Checked {
-		interrupted += discardCaveat
-	}
-	reason := cmp.Or(r.Status.StartErr, errors.New(interrupted))
+	reason := cmp.Or(r.Status.StartErr, errors.New("the command was interrupted; repeat it"))
 	return kind.Failed("guest %s was not deleted: %v", r.Plan.Guest, reason)
 }
 
@@ -263,15 +256,13 @@ func (k deleter) judge(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	var caveat string
 	if reached == uncommitted && p.removesAtOnce() {
-		caveat = discardCaveat
 		if err := k.Locking().LeftByExecutor(ctx, r.Command, remaining[0]); err != nil {
 			return kind.Undecided("the command may still be running: %v", err)
 		}
 	}
 	if reached == uncommitted {
-		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command%s", r.Executor, p.Guest, caveat)
+		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command", r.Executor, p.Guest)
 	}
 
 	_, err = k.find(ctx, p.query())

@@ -70,6 +70,7 @@ type Engine interface {
 	RemoveIdle(ctx context.Context, w activation.Owner, v model.Volume) (removed bool, err error)
 	AcquireAll(ctx context.Context, w activation.Owner, vols []model.Volume) error
 	SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error
+	RemovalMayDiscard(ctx context.Context) bool
 	RetagAll(ctx context.Context, w activation.Owner, vols []model.Volume, add, del []string) error
 	RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tags ...string) error
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
