@@ -16,6 +16,8 @@ type Rules struct {
 	TimeZone string    `json:"time_zone"`
 	Policy   string    `json:"policy,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
+
+	Jumps []retention.Jump `json:"jumps,omitempty"`
 }
 
 // Covers reports whether the rules count a backup, and may remove it.
@@ -42,7 +44,7 @@ func (c Catalog) Retain(r Rules) (Retained, error) {
 	for _, e := range counted {
 		times = append(times, e.Created.In(zone))
 	}
-	reasons, satisfied := retention.Apply(r.Retention, times)
+	reasons, satisfied := retention.ApplyAcross(r.Retention, times, r.Jumps)
 	result := Retained{Reasons: map[string]string{}, Recent: map[string]bool{}}
 	for i, e := range counted {
 		result.Reasons[e.ID] = strings.Join(reasons[i], ", ")

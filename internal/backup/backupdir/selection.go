@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/retention"
 )
 
 // Retention selects the backups that Prune keeps.
@@ -26,6 +27,8 @@ type Retention struct {
 	// Policy, if set, spares all backups but those of its runs from Since on.
 	Policy string    `json:"policy,omitempty"`
 	Since  time.Time `json:"since,omitzero"`
+	// Jumps are those of the clock that no second host has confirmed. They cause no removal.
+	Jumps []retention.Jump `json:"jumps,omitempty"`
 	// OperatorBackups, if set, lets the prune of a Policy remove the backups of its operators, except for that many of the latest.
 	OperatorBackups int `json:"operator_backups,omitempty"`
 	// Disks contains the targets and sources of the guest's disks, each of which keeps its last intact backup.
@@ -125,7 +128,7 @@ func (s selection) freezeDependencies(ctx context.Context, policy Retention) {
 }
 
 func (s *selection) applyRules(ctx context.Context, policy Retention) error {
-	rules := Rules{Retention: policy.Retention, TimeZone: policy.TimeZone, Policy: policy.Policy, Since: policy.Since}
+	rules := Rules{Retention: policy.Retention, TimeZone: policy.TimeZone, Policy: policy.Policy, Since: policy.Since, Jumps: policy.Jumps}
 	rules.Last = cmp.Or(rules.Last, policy.Keep)
 	catalog := s.catalog()
 	retained, err := catalog.Retain(rules)

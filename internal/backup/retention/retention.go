@@ -63,6 +63,43 @@ func Apply(k api.Retention, times []time.Time) (reasons [][]string, satisfied bo
 	return reasons, satisfied && alsoSatisfied
 }
 
+// Jump is a period that a clock has skipped, and that may not have passed.
+type Jump struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// ApplyAcross is Apply that also keeps what the rules would keep if the clock had not jumped. A backup after a jump would otherwise
+// begin a new week, month and year, and so displace the oldest of each.
+func ApplyAcross(k api.Retention, times []time.Time, jumps []Jump) (reasons [][]string, satisfied bool) {
+	reasons, satisfied = Apply(k, times)
+	if len(jumps) == 0 {
+		return reasons, satisfied
+	}
+	var lived []time.Time
+	for _, t := range times {
+		lived = append(lived, withoutJumps(t, jumps))
+	}
+	more, alsoSatisfied := Apply(k, lived)
+	for i := range reasons {
+		if reasons[i] == nil && more[i] != nil {
+			reasons[i] = []string{"no second host confirms the time that has passed"}
+		}
+	}
+	return reasons, satisfied && alsoSatisfied
+}
+
+// withoutJumps returns what the clock would have shown in place of a time.
+func withoutJumps(t time.Time, jumps []Jump) time.Time {
+	lived := t
+	for _, jump := range jumps {
+		if t.After(jump.From) {
+			lived = lived.Add(-min(t.Sub(jump.From), jump.To.Sub(jump.From)))
+		}
+	}
+	return lived
+}
+
 // longestAscending returns the indexes of the longest subsequence in which no time precedes an earlier one.
 func longestAscending(times []time.Time) (indexes []int) {
 	following := make([]int, len(times)) // the length of the longest one after each element

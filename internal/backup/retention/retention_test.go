@@ -36,3 +36,27 @@ func TestApply(t *testing.T) {
 	assert.Equal(t, [][]string{{"oldest yearly"}, nil, nil, {"yearly 2025"}, nil, {"weekly 2026-W01"}, {"weekly 2026-W02", "yearly 2026"}}, reasons)
 	assert.False(t, satisfied)
 }
+
+func TestAJumpOfTheClockDisplacesNoBackup(t *testing.T) {
+	day := func(date string) time.Time {
+		at, err := time.Parse(time.DateOnly, date)
+		assert.NoError(t, err)
+		return at
+	}
+	jumps := []Jump{{From: day("2026-01-10"), To: day("2029-01-10")}}
+	for last, want := range map[string]string{
+		"2029-01-11": "xxxx",
+		"2029-02-11": "-xxx", // a month has really begun
+	} {
+		times := []time.Time{day("2025-11-30"), day("2025-12-31"), day("2026-01-09"), day(last)}
+		reasons, _ := ApplyAcross(api.Retention{Monthly: 3}, times, jumps)
+		var got strings.Builder
+		for _, r := range reasons {
+			got.WriteByte("-x"[min(len(r), 1)])
+		}
+		assert.Equal(t, want, got.String(), last)
+
+		reasons, _ = ApplyAcross(api.Retention{Monthly: 3}, times, nil)
+		assert.Empty(t, reasons[0], "the jump is confirmed")
+	}
+}

@@ -41,11 +41,11 @@ type Guard struct {
 // Reading is the time, as far as it is certain.
 type Reading struct {
 	Now  time.Time
-	gaps []gap
+	gaps []Gap
 }
 
-// gap is a period that the clock has skipped.
-type gap struct {
+// Gap is a period that the clock has skipped.
+type Gap struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 }
@@ -67,6 +67,16 @@ func (r Reading) Since(event time.Time) time.Duration {
 
 // Reached reports whether the whole period between two times has certainly passed.
 func (r Reading) Reached(began, ends time.Time) bool { return r.Since(began) >= ends.Sub(began) }
+
+// Jumps returns the gaps that are longer than a duration, without the time before the first reading.
+func (r Reading) Jumps(longerThan time.Duration) (jumps []Gap) {
+	for _, g := range r.gaps {
+		if !g.From.IsZero() && g.To.Sub(g.From) > longerThan {
+			jumps = append(jumps, g)
+		}
+	}
+	return jumps
+}
 
 // Read fails while the clock of another host differs.
 func (g Guard) Read(ctx context.Context) (Reading, error) {
@@ -108,7 +118,7 @@ type history struct {
 	At      time.Time     `json:"at"`
 	Boot    string        `json:"boot"`
 	Uptime  time.Duration `json:"uptime"` // nanoseconds
-	Gaps    []gap         `json:"gaps,omitempty"`
+	Gaps    []Gap         `json:"gaps,omitempty"`
 }
 
 func (g Guard) file() jsondoc.File[history] {
@@ -126,7 +136,7 @@ func (g Guard) observe(ctx context.Context) history {
 	tolerate.Log(ctx, "read the last reading of the clock", err)
 	now := history{Version: model.FileClock.Version, At: g.Now().UTC().Round(0), Boot: g.BootID, Uptime: g.Uptime()}
 	if !found {
-		now.Gaps = []gap{{To: now.At}}
+		now.Gaps = []Gap{{To: now.At}}
 		g.store(ctx, now)
 		return now
 	}
@@ -146,8 +156,8 @@ func (g Guard) observe(ctx context.Context) history {
 }
 
 // afterJump returns the gaps once the clock has jumped to a time. A jump back takes back the gaps that now lie ahead.
-func afterJump(gaps []gap, to time.Time, jump time.Duration) []gap {
-	var all []gap
+func afterJump(gaps []Gap, to time.Time, jump time.Duration) []Gap {
+	var all []Gap
 	for _, g := range gaps {
 		if g.To.After(to) {
 			g.To = to
@@ -157,7 +167,7 @@ func afterJump(gaps []gap, to time.Time, jump time.Duration) []gap {
 		}
 	}
 	if jump > MaxOffset {
-		all = append(all, gap{From: to.Add(-jump), To: to})
+		all = append(all, Gap{From: to.Add(-jump), To: to})
 	}
 	if len(all) > maxGaps {
 		all[1].From = all[0].From

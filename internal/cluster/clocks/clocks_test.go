@@ -106,3 +106,18 @@ func TestLatestFollowsTheClockThatIsAhead(t *testing.T) {
 	m.offsets = hosts.Answers[time.Duration]{{Host: "kvm-b", Value: -api.Day}, {Host: "kvm-c", Value: 2 * api.Day}}
 	assert.Equal(t, m.wall.Add(2*api.Day), m.Latest(t.Context()))
 }
+
+func TestJumpsOmitShortGapsAndTheTimeBeforeTheFirstReading(t *testing.T) {
+	m := newMachine(t)
+	m.wall = m.wall.Add(time.Hour)
+	m.Observe(t.Context())
+	m.live(api.Day)
+	from := m.wall
+	m.wall = m.wall.Add(30 * api.Day)
+	reading, err := m.Read(t.Context())
+	require.NoError(t, err)
+	jumps := reading.Jumps(api.Day)
+	require.Len(t, jumps, 1)
+	assert.WithinDuration(t, from, jumps[0].From, 0)
+	assert.WithinDuration(t, m.wall, jumps[0].To, 0)
+}

@@ -84,14 +84,19 @@ func (k copier) plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	return p.encode(a.Dir, a.Guest)
 }
 
-// spareByClock lets no chain expire while the clocks disagree: a backup with a wrong date would take the place of a real one.
+// spareByClock lets no chain expire while the clocks disagree, or because of a jump that no second host has confirmed.
 func (k copier) spareByClock(ctx context.Context, settings *offsite.Settings) {
 	if len(settings.Keep) == 0 {
 		return
 	}
-	if _, err := k.Clock.Read(ctx); err != nil {
+	jumps, err := k.unconfirmedJumps(ctx)
+	if err != nil {
 		api.Warn(ctx, api.WarnOther, "", "%v", err)
 		settings.Keep = nil
+		return
+	}
+	for i := range settings.Keep {
+		settings.Keep[i].Jumps = jumps
 	}
 }
 
@@ -211,7 +216,9 @@ func (k copier) respectAliases(ctx context.Context, settings *offsite.Settings) 
 			api.Warn(ctx, api.WarnOther, "", "policy %s copies the guest to the same remote as %s, which costs full uploads; "+
 				"give one policy another path in the remote", name, p.CopyTo)
 			settings.Copying = append(settings.Copying, name)
-			settings.Keep = append(settings.Keep, rulesOf(p))
+			rules := rulesOf(p)
+			rules.Jumps = settings.Keep[0].Jumps
+			settings.Keep = append(settings.Keep, rules)
 		}
 	}
 	return nil

@@ -66,6 +66,12 @@ func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	}
 	keep.OperatorBackups = stored.Policies[a.Policy].OperatorBackups
 	keep.Copies = copiesOf(stored, r)
+	if a.Policy != "" {
+		keep.Jumps, err = k.unconfirmedJumps(ctx)
+		if err != nil {
+			return command.Plan{}, err
+		}
+	}
 	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)
 	for _, b := range out.Backups {
 		if !b.Keep && b.Policy != a.Policy && b.Policy != "" {
@@ -73,6 +79,20 @@ func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 		}
 	}
 	return out, err
+}
+
+// unconfirmedJumps fails while the clocks disagree: a backup with a wrong date would take the place of a real one. It omits gaps of
+// up to a day, the shortest period of a rule, because each reboot of a lone host leaves one.
+func (k directoryCommand) unconfirmedJumps(ctx context.Context) ([]retention.Jump, error) {
+	clock, err := k.Clock.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var jumps []retention.Jump
+	for _, gap := range clock.Jumps(api.Day) {
+		jumps = append(jumps, retention.Jump(gap))
+	}
+	return jumps, nil
 }
 
 func (k directoryCommand) planRemoval(

@@ -43,7 +43,6 @@ func (n *Node) RenewBackups() {
 		InterruptOperators: func(ctx context.Context, guest string) {
 			backupcreate.Yield(ctx, d, backupcreate.Claim{Guest: guest, For: "its scheduled backup", Operators: true})
 		},
-		Clock: d.Clock,
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,
 			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d).ByHost() },

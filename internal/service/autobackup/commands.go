@@ -128,9 +128,6 @@ func (s *Scheduler) prune(ctx context.Context, r policy.Run, step string) error 
 	if p.Retention == (api.Retention{}) {
 		return nil
 	}
-	if _, err := s.Clock.Read(ctx); err != nil { // a backup with a wrong date would take the place of a real one
-		return err
-	}
 	own := api.BackupPruneArgs{Guest: r.Guest, Dir: p.Dir, Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created, Bandwidth: p.Bandwidth}
 	_, err := s.submit(ctx, r, step, api.KindBackupPrune, own)
 	return err

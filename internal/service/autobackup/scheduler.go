@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/clocks"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
@@ -43,7 +42,6 @@ type Options struct {
 	Commands command.Submitter
 	Lookup   lookup.Lookup
 	Sharing  *Sharing
-	Clock    clocks.Guard
 	// CheckDirectory returns why this host cannot use the directory of a policy.
 	CheckDirectory func(context.Context, api.BackupPolicy) error
 	// Track notes the policies on this host, and fails if they have disappeared with their VG.

@@ -262,6 +262,29 @@ func TestPolicyPrunesNothingWhileTheClocksDiffer(t *testing.T) {
 	})
 }
 
+func TestALoneHostPrunesNothingForAJumpOfItsClock(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		remote := t.TempDir()
+		s.AddGuest(1)
+		s.SetPolicy(api.BackupPolicySetArgs{Monthly: new(2), CopyTo: &remote, ChainDays: new(1), Verify: api.Never})
+		s.After(oneDay)
+		s.After(31 * oneDay)
+		january := s.Backups("vm1")[0].ID
+
+		s.Fail("kvm-b")
+		s.After(365 * oneDay)
+		require.Len(t, s.Backups("vm1"), 3)
+		require.Len(t, remoteBackups(s, remote, "vm1"), 3)
+
+		s.RecoverHost(s.B)
+		s.After(oneDay)
+		for _, b := range append(s.Backups("vm1"), remoteBackups(s, remote, "vm1")...) {
+			assert.NotEqual(t, january, b.ID, "the second host has confirmed the jump")
+		}
+	})
+}
+
 func TestSpaceIsKnownAndRaisesAnAlarmWhileRunsStillFit(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
