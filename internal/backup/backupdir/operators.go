@@ -1,11 +1,15 @@
 package backupdir
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"virtlvm/internal/api"
 )
+
+// ResponsiblePolicy returns the policy that has made a backup or has let an operator take it, or "".
+func (m Manifest) ResponsiblePolicy() string { return cmp.Or(m.Policy, m.OperatorPolicy) }
 
 // TakenByOperators counts the backups that operators have taken under a policy since the last one of the policy itself. One with a
 // damaged manifest does not count.

@@ -37,11 +37,15 @@ func (d Deletion) EndOf(p api.BackupPolicy, place string) time.Time {
 }
 
 // Expiry returns when a backup in a place expires because its guest was deleted, or zero if it stays. Only the policy that has made a
-// backup can end it.
+// backup, or has let an operator take it, can end it.
 func (d Document) Expiry(m backupdir.Manifest, place string) time.Time {
-	p, exists := d.Policies[m.Policy]
-	isOwn := exists && backupdir.Rules{Policy: p.Name, Since: p.Created}.Covers(m)
-	if !isOwn {
+	p, exists := d.Policies[m.ResponsiblePolicy()]
+	if !exists {
+		return time.Time{}
+	}
+	isScheduled := backupdir.Rules{Policy: p.Name, Since: p.Created}.Covers(m)
+	isOfOperator := m.OperatorPolicy == p.Name && !m.Created.Before(p.Created)
+	if !isScheduled && !isOfOperator {
 		return time.Time{}
 	}
 	return d.Deleted[m.UUID].EndOf(p, place)

@@ -106,7 +106,7 @@ func (e expiry) among(all backupdir.Catalog) (backupdir.Catalog, error) {
 	}
 	return all.Where(func(entry backupdir.Entry) bool {
 		isOfGuest := entry.Readable() && entry.UUID == e.uuid
-		return isOfGuest && slices.Contains(e.policies, entry.Policy) && !e.stored.Expiry(entry.Manifest, e.place).IsZero()
+		return isOfGuest && slices.Contains(e.policies, entry.ResponsiblePolicy()) && !e.stored.Expiry(entry.Manifest, e.place).IsZero()
 	}), nil
 }
 

@@ -172,7 +172,7 @@ func (m measurement) partOf(p api.BackupPolicy, stored policy.Document) api.Poli
 	sizes := map[string][]int64{} // by UUID
 	for _, b := range m.backups {
 		sizes[b.UUID] = append(sizes[b.UUID], b.Size)
-		if b.Policy == p.Name {
+		if b.Policy == p.Name || b.OperatorPolicy == p.Name {
 			part.Used += b.Used()
 		}
 	}
