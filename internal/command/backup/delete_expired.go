@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -133,6 +134,11 @@ func (k deleter) planExpiredDirectory(ctx context.Context, e expiry) (directoryP
 		return directoryPlan{}, err
 	}
 	if len(found.Own) == 0 {
+		for _, other := range found.Earlier {
+			if other.Unreadable != nil { // the record of the deletion must outlast that
+				return directoryPlan{}, fmt.Errorf("cannot determine whose backups %s has: %w", other.Path, other.Unreadable)
+			}
+		}
 		return directoryPlan{Dirs: []string{filepath.Join(e.place, backupdir.NamesakeDir(name, e.uuid))}, UUID: e.uuid}, nil
 	}
 

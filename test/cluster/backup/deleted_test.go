@@ -163,6 +163,33 @@ func TestDoubtKeepsTheBackupsOfAGuest(t *testing.T) {
 	}
 }
 
+func TestUnreadableBackupsExpireOnceTheyCanBeRead(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		withTwoBackups(s, api.BackupPolicySetArgs{KeepDeleted: new(thirtyDays)})
+		deleteVM1(s)
+		paths, err := filepath.Glob(s.Dir + "/vm1/*.manifest.json")
+		require.NoError(t, err)
+		manifests := map[string][]byte{}
+		for _, path := range paths {
+			manifests[path], err = os.ReadFile(path)
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
+		}
+		s.Offset.Add(int64(31 * oneDay))
+		c := s.Submit("kvm-a", api.KindBackupDelete, api.BackupDeleteArgs{Guest: cluster.UUID(1), Dir: s.Dir, Expired: true})
+		assert.Contains(t, c.Error, "cannot determine whose backups")
+		require.Len(t, recordedDeletions(s), 1)
+
+		for path, content := range manifests {
+			require.NoError(t, os.WriteFile(path, content, 0o600))
+		}
+		s.Expire()
+		assert.Empty(t, s.Backups("vm1"))
+		assert.Empty(t, recordedDeletions(s))
+	})
+}
+
 func TestAGuestThatIsBackCancelsTheRecordOfItsDeletion(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
