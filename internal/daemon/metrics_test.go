@@ -91,6 +91,38 @@ func TestTextfile(t *testing.T) {
 	assert.NotContains(t, string(text), "virtlvm_journal_rows")
 }
 
+func TestBackupSpaceMetrics(t *testing.T) {
+	s := scrape{prometheus.NewRegistry()}
+	s.backupSpace([]api.BackupSpace{
+		{
+			DirectorySpace: api.DirectorySpace{Dir: "/backup", Size: 1000, Free: 400},
+			Policies:       []api.PolicySpace{{Policy: "nightly", Used: 500, NextRun: 50}},
+			Guests:         []api.GuestSpace{{Guest: "db", UUID: "1", Used: 300}, {Guest: "db", UUID: "2", Used: 200}},
+		},
+		{DirectorySpace: api.DirectorySpace{Dir: "/sizeless\xff"}, Guests: []api.GuestSpace{{Guest: "web", Used: 7}}},
+		{
+			DirectorySpace: api.DirectorySpace{Dir: "/hung", Size: 1000, Free: 900}, Problem: "it does not respond",
+			Policies: []api.PolicySpace{{Policy: "weekly", Used: 100}}, Guests: []api.GuestSpace{{Guest: "db", Used: 100}},
+		},
+	})
+	var text strings.Builder
+	require.NoError(t, writeText(&text, s))
+	var samples []string
+	for line := range strings.Lines(text.String()) {
+		if !strings.HasPrefix(line, "#") {
+			samples = append(samples, strings.TrimSpace(line))
+		}
+	}
+	assert.ElementsMatch(t, []string{
+		`virtlvm_backup_directory_size_bytes{directory="/backup"} 1000`,
+		`virtlvm_backup_directory_free_bytes{directory="/backup"} 400`,
+		`virtlvm_backup_policy_used_bytes{policy="nightly"} 500`,
+		`virtlvm_backup_policy_next_run_bytes{policy="nightly"} 50`,
+		`virtlvm_backup_guest_used_bytes{directory="/backup",guest="db"} 500`,
+		`virtlvm_backup_guest_used_bytes{directory="/sizeless?",guest="web"} 7`,
+	}, samples, "namesakes add up, and what is unknown is absent")
+}
+
 func TestPendingVolumes(t *testing.T) {
 	now := time.Now()
 	s := scrape{prometheus.NewRegistry()}

@@ -320,6 +320,7 @@ func TestSpaceIsKnownAndRaisesAnAlarmWhileRunsStillFit(t *testing.T) {
 		deleteVM1(s)
 		ofVM1 := s.Backups("vm1")
 		ofVM2 := s.Backups("vm2")
+		require.NoError(t, os.Mkdir(s.Dir+"/#recycle", 0)) // as on a file server; only root can read it
 		space := s.B.Node().BackupSpace()
 		query := func() api.BackupSpace {
 			s.Offset.Add(int64(2 * time.Minute))

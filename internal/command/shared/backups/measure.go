@@ -20,6 +20,9 @@ func (p Place) Measure(ctx context.Context, d deps.Deps, stored policy.Document)
 	}
 	var all []api.Backup
 	for _, repo := range found.All() {
+		if repo.Inaccessible() { // such as the recycle bin of a file server, which must not silence the alarm
+			continue
+		}
 		ids, err := repo.IDs(ctx)
 		if err != nil {
 			return api.DirectorySpace{}, nil, err
