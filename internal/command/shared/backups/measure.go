@@ -2,6 +2,8 @@ package backups
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"path/filepath"
 
 	"virtlvm/internal/api"
@@ -20,7 +22,7 @@ func (p Place) Measure(ctx context.Context, d deps.Deps, stored policy.Document)
 	}
 	var all []api.Backup
 	for _, repo := range found.All() {
-		if repo.Inaccessible() { // such as the recycle bin of a file server, which must not silence the alarm
+		if errors.Is(repo.Unreadable, fs.ErrPermission) { // a foreign one, such as a recycle bin, must not silence the alarm
 			continue
 		}
 		ids, err := repo.IDs(ctx)
