@@ -163,6 +163,33 @@ func TestDoubtKeepsTheBackupsOfAGuest(t *testing.T) {
 	}
 }
 
+func TestUnreadableBackupsExpireOnceTheyCanBeRead(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		withTwoBackups(s, api.BackupPolicySetArgs{KeepDeleted: new(thirtyDays)})
+		deleteVM1(s)
+		paths, err := filepath.Glob(s.Dir + "/vm1/*.manifest.json")
+		require.NoError(t, err)
+		manifests := map[string][]byte{}
+		for _, path := range paths {
+			manifests[path], err = os.ReadFile(path)
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
+		}
+		s.Offset.Add(int64(31 * oneDay))
+		c := s.Submit("kvm-a", api.KindBackupDelete, api.BackupDeleteArgs{Guest: cluster.UUID(1), Dir: s.Dir, Expired: true})
+		assert.Contains(t, c.Error, "cannot determine whose backups")
+		require.Len(t, recordedDeletions(s), 1)
+
+		for path, content := range manifests {
+			require.NoError(t, os.WriteFile(path, content, 0o600))
+		}
+		s.Expire()
+		assert.Empty(t, s.Backups("vm1"))
+		assert.Empty(t, recordedDeletions(s))
+	})
+}
+
 func TestAGuestThatIsBackCancelsTheRecordOfItsDeletion(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
@@ -265,6 +292,29 @@ func TestPolicyPrunesNothingWhileTheClocksDiffer(t *testing.T) {
 	})
 }
 
+func TestALoneHostPrunesNothingForAJumpOfItsClock(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		remote := t.TempDir()
+		s.AddGuest(1)
+		s.SetPolicy(api.BackupPolicySetArgs{Monthly: new(2), CopyTo: &remote, ChainDays: new(1), Verify: api.Never})
+		s.After(oneDay)
+		s.After(31 * oneDay)
+		january := s.Backups("vm1")[0].ID
+
+		s.Fail("kvm-b")
+		s.After(365 * oneDay)
+		require.Len(t, s.Backups("vm1"), 3)
+		require.Len(t, remoteBackups(s, remote, "vm1"), 3)
+
+		s.RecoverHost(s.B)
+		s.After(oneDay)
+		for _, b := range append(s.Backups("vm1"), remoteBackups(s, remote, "vm1")...) {
+			assert.NotEqual(t, january, b.ID, "the second host has confirmed the jump")
+		}
+	})
+}
+
 func TestSpaceIsKnownAndRaisesAnAlarmWhileRunsStillFit(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
@@ -273,6 +323,7 @@ func TestSpaceIsKnownAndRaisesAnAlarmWhileRunsStillFit(t *testing.T) {
 		deleteVM1(s)
 		ofVM1 := s.Backups("vm1")
 		ofVM2 := s.Backups("vm2")
+		require.NoError(t, os.Mkdir(s.Dir+"/#recycle", 0)) // as on a file server; only root can read it
 		space := s.B.Node().BackupSpace()
 		query := func() api.BackupSpace {
 			s.Offset.Add(int64(2 * time.Minute))
