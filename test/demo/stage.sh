@@ -12,6 +12,7 @@ record=     # the volume of vm1's record, once it is registered
 uuid=5f0c7b8e-3f0e-4a52-9c0b-2f6d1a7e9b41
 virtlvmd=virtlvmd # the daemon's program
 expiry=12s        # sanlock would need more than a minute to declare a host dead
+life=1h           # of a guest that nobody ends
 equip=:           # a function that completes a host before its daemon starts
 declare -A daemon=()
 
@@ -84,6 +85,7 @@ build_host() {
 	done
 	virsh=(
 		FAKEVIRT_DIR="$root" FAKEVIRT_HOST="$host" FAKEVIRT_HOOK="$root/etc/libvirt/hooks/qemu" FAKEVIRT_PEERS="$work/peers"
+		FAKEVIRT_LIFE="$life"
 		VIRTLVM_HOOK_SOCKET="$root/run/virtlvm.sock" VIRTLVM_HOOK_SPOOL="$root/state/spool"
 		VIRTLVM_HOOK_SETTINGS="$root/run/hook.json" VIRTLVM_HOOK_BREAK_GLASS="$root/etc/break-glass"
 	)

@@ -72,7 +72,7 @@ populate() {
 	done
 }
 
-virtlvmd=simulated expiry=30s equip=equip_host
+virtlvmd=simulated expiry=30s life=8760h equip=equip_host
 build_stage "$(cd "$1" && pwd)"
 unset FAKEVIRT_STEP
 a=$work/san/hosts/kvm-a b=$work/san/hosts/kvm-b

@@ -42,10 +42,18 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 	if d.ReadOnly {
 		disk.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
+	return h.attach(ctx, name, disk, config)
+}
+
+// attach adds a <disk> element with all its settings.
+func (h *Host) attach(ctx context.Context, name string, disk libvirtxml.DomainDisk, config bool) error {
+	path := Path(disk.Source)
+	target := disk.Target.Dev
 	add := func(dom *libvirtxml.Domain) error {
 		for _, other := range disksOf(dom) {
-			if other.Target != nil && other.Target.Dev == d.Target {
-				return fmt.Errorf("Requested operation is not valid: target %s already exists", d.Target) //nolint:staticcheck // libvirt's words
+			if other.Target != nil && other.Target.Dev == target {
+				//nolint:staticcheck // libvirt's words
+				return fmt.Errorf("Requested operation is not valid: target %s already exists", target)
 			}
 		}
 		dom.Devices.Disks = append(dom.Devices.Disks, disk)
@@ -62,8 +70,8 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 		if s.Job != jobNone {
 			return errBusy
 		}
-		if _, err := os.Stat(h.o.Root + d.Path); err != nil {
-			err = fmt.Errorf("Cannot access storage file '%s': %s", d.Path, reason(err)) //nolint:staticcheck // libvirt's words
+		if _, err := os.Stat(h.o.Root + path); err != nil {
+			err = fmt.Errorf("Cannot access storage file '%s': %s", path, reason(err)) //nolint:staticcheck // libvirt's words
 			return errors.Join(h.logError(err), err)
 		}
 		if err := add(s.Domain); err != nil {
@@ -72,12 +80,12 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 		if _, err := h.probe(s.Domain); err != nil {
 			return err
 		}
-		if !d.ReadOnly {
-			if err := h.lockImage(ctx, s, d.Path, false); err != nil {
+		if disk.ReadOnly == nil {
+			if err := h.lockImage(ctx, s, path, false); err != nil {
 				return err
 			}
 		}
-		if err := h.markOpen(d.Path, s.PID); err != nil {
+		if err := h.markOpen(path, s.PID); err != nil {
 			return err
 		}
 		return h.writeStatus(*s)

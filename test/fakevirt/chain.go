@@ -14,6 +14,8 @@ import (
 	"syscall"
 
 	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/disk/seed"
 )
 
 // maxChain is libvirt's bound on the length of a backing chain.
@@ -24,6 +26,7 @@ type Disk struct {
 	Path     string // as on a real host, without the host's Root
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
+	Seed     bool // it is for cloud-init, which only reads it
 }
 
 // probe checks the disks as libvirt does before `start`. Each must exist, and chains that the definition omits are read
@@ -53,7 +56,7 @@ func (h *Host) probe(dom *libvirtxml.Domain) ([]Disk, error) {
 		if path == "" {
 			continue
 		}
-		top := Disk{Path: path, Format: d.Driver.Type, ReadOnly: d.ReadOnly != nil || d.Device == "cdrom"}
+		top := Disk{Path: path, Format: d.Driver.Type, ReadOnly: d.ReadOnly != nil || d.Device == "cdrom", Seed: d.Serial == seed.Serial}
 		if top.Format == "raw" && d.Source.Encryption != nil {
 			top.Format = "luks"
 		}

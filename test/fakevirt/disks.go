@@ -17,7 +17,7 @@ import (
 type opened struct {
 	files   []*os.File
 	markers []string
-	first   *os.File // the first raw disk that is writable, if any
+	first   *os.File // the first raw disk that is writable and no seed, if any
 }
 
 // openDisks opens every disk as QEMU does. If the CPUs start immediately, it writes a line to the first writable raw
@@ -40,7 +40,8 @@ func openDisks(spec Spec, pid int, start string) (*opened, error) {
 			return nil, fmt.Errorf("qemu-system-x86_64: Could not open '%s': %s", d.Path, reason(err))
 		}
 		o.files = append(o.files, f)
-		if o.first == nil && !d.ReadOnly && d.Format == "raw" {
+		isWritten := !d.ReadOnly && !d.Seed && d.Format == "raw"
+		if o.first == nil && isWritten {
 			o.first = f
 		}
 	}

@@ -1,6 +1,7 @@
 package fakevirt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ const (
 	procSuspend      = 34
 	procSetScheduler = 219
 	procSetIOTune    = 252
+	procGetIOTune    = 253
 	procSetInterface = 256
 	procSetMetadata  = 264
 )
@@ -32,7 +34,6 @@ func (h *Host) Tune(ctx context.Context, name string, change func([]byte) ([]byt
 
 // typedParameters decodes the numbers and strings of remote_typed_param.
 func (a *arguments) typedParameters() (numbers map[string]uint64, texts map[string]string) {
-	const typeUnsigned, typeString = 2, 7
 	numbers = map[string]uint64{}
 	texts = map[string]string{}
 	for range min(a.number(), len(*a)) {
@@ -69,12 +70,32 @@ func (h *Host) limitProcedure(ctx context.Context, proc uint32, name string, arg
 	})
 }
 
+// diskLimits encodes the result of virDomainGetBlockIoTune: the limits that limitProcedure keeps.
+func (h *Host) diskLimits(ctx context.Context, name, target string) ([]byte, error) {
+	var tune libvirtxml.DomainDiskIOTune
+	err := h.onDisk(ctx, name, target, func(_ *status, d *libvirtxml.DomainDisk) error {
+		tune = *cmp.Or(d.IOTune, &tune)
+		return nil
+	})
+	const count = 3
+	return xdr(count,
+		"total_iops_sec", typeULLong, hyper(int64(tune.TotalIopsSec)),
+		"total_bytes_sec", typeULLong, hyper(int64(tune.TotalBytesSec)),
+		"group_name", typeString, tune.GroupName,
+		count), err
+}
+
+// setIOTune removes the element if it has no limit.
 func setIOTune(dom *libvirtxml.Domain, target string, tune libvirtxml.DomainDiskIOTune) error {
 	for i, disk := range disksOf(dom) {
-		if disk.Target.Dev == target {
-			dom.Devices.Disks[i].IOTune = &tune
-			return nil
+		if disk.Target.Dev != target {
+			continue
 		}
+		dom.Devices.Disks[i].IOTune = &tune
+		if tune.TotalIopsSec == 0 && tune.TotalBytesSec == 0 {
+			dom.Devices.Disks[i].IOTune = nil
+		}
+		return nil
 	}
 	return fmt.Errorf("invalid argument: disk '%s' was not found in the domain config", target)
 }

@@ -77,6 +77,9 @@ func (h *Host) domainProcedure(ctx context.Context, proc uint32, args arguments)
 		return nil, h.Resume(ctx, name)
 	case procSetScheduler, procSetIOTune, procSetInterface:
 		return nil, h.limitProcedure(ctx, proc, name, args)
+	case procGetIOTune:
+		args.number() // the disk is optional
+		return h.diskLimits(ctx, name, args.text())
 	case procSetMetadata: // the demo reads metadata only from definitions
 		return nil, nil
 	case procSnapshot:
@@ -105,10 +108,7 @@ func (h *Host) changeDevice(ctx context.Context, proc uint32, name, element stri
 	case err != nil:
 		return err
 	case proc == procAttach:
-		return h.Attach(ctx, name, Device{
-			Path: Path(d.Source), Target: d.Target.Dev, Format: d.Driver.Type, ReadOnly: d.ReadOnly != nil,
-			CDROM: d.Device == "cdrom", IOTune: d.IOTune,
-		}, config)
+		return h.attach(ctx, name, d, config)
 	case proc == procDetach:
 		return h.Detach(ctx, name, d.Target.Dev, config)
 	}
@@ -119,7 +119,7 @@ func (h *Host) snapshot(ctx context.Context, name, doc string) error {
 	var s libvirtxml.DomainSnapshot
 	err := s.Unmarshal(doc)
 	for i := 0; err == nil && i < len(s.Disks.Disks); i++ {
-		if d := s.Disks.Disks[i]; d.Source != nil {
+		if d := s.Disks.Disks[i]; d.Snapshot != "no" {
 			err = h.ExternalSnapshot(ctx, name, d.Name, Path(d.Source))
 		}
 	}

@@ -10,8 +10,9 @@ const procAllStats = 344
 
 // Types of a virTypedParameter.
 const (
-	typeULLong = 4
-	typeString = 7
+	typeUnsigned = 2
+	typeULLong   = 4
+	typeString   = 7
 )
 
 // Counter simulates a cumulative counter. Its rate per second varies around a mean below scale, in a pattern that

@@ -5,7 +5,7 @@
 //	                 | migrate [OPTIONS] NAME DESTINATION
 //
 // Every flag can be given as an environment variable, such as FAKEVIRT_DIR. Variables that start with VIRTLVM_HOOK_ are
-// passed on to the hook.
+// passed on to the hook. A guest that nobody ends exits after FAKEVIRT_LIFE, by default 1h.
 //
 // serve answers the RPC calls that define, start and query a guest, until it is terminated. If the host's root has a
 // proc directory, each QEMU gets links there to its files in /proc.
@@ -16,6 +16,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -29,6 +30,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"virtlvm/test/fakevirt"
 )
@@ -64,7 +66,7 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	}
 	c.options = o
 	var err error
-	if c.host, err = newHost(o, hook, c.hookEnv); err != nil {
+	if c.host, err = newHost(o, hook, env["FAKEVIRT_LIFE"], c.hookEnv); err != nil {
 		_, _ = fmt.Fprintln(stderr, "error:", err)
 		return 2
 	}
@@ -100,8 +102,12 @@ func options(env map[string]string) fakevirt.Options {
 	}
 }
 
-func newHost(o fakevirt.Options, hook string, hookEnv []string) (*fakevirt.Host, error) {
-	o.Launcher = linkedProcesses{}
+func newHost(o fakevirt.Options, hook, life string, hookEnv []string) (*fakevirt.Host, error) {
+	limit, err := time.ParseDuration(cmp.Or(life, "0"))
+	if err != nil {
+		return nil, fmt.Errorf("invalid FAKEVIRT_LIFE: %w", err)
+	}
+	o.Launcher = linkedProcesses{fakevirt.Processes{Life: limit}}
 	if hook != "" {
 		o.Hook = fakevirt.ExecHook(hook, hookEnv...)
 	}

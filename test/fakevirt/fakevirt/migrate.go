@@ -92,5 +92,5 @@ func (c *cli) peer(uri string) (*fakevirt.Host, error) {
 		}
 	}
 	env, hookEnv := environment(strings.Split(strings.TrimSpace(string(data)), "\n"))
-	return newHost(options(env), env["FAKEVIRT_HOOK"], hookEnv)
+	return newHost(options(env), env["FAKEVIRT_HOOK"], env["FAKEVIRT_LIFE"], hookEnv)
 }
