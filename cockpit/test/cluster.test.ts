@@ -286,7 +286,7 @@ test("several guests are started, migrated, backed up and shut down", async () =
   await button(selected, "Start").click();
   await enter(page);
   const planned = page.getByRole("grid", { name: "affected guests" });
-  const hostOf = (name: string) => planned.getByRole("row", { name }).getByRole("gridcell").nth(2).innerText();
+  const hostOf = (name: string) => planned.getByRole("row", { name }).getByRole("gridcell").nth(-2).innerText();
   const hosts = await Promise.all(names.map(hostOf));
   await confirm(page, "Start");
   await allShow("running");

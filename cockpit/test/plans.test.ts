@@ -251,7 +251,7 @@ function stopFirst(name: string) {
 }
 
 test("the plan for a guest that must be stopped first is shown with its remedy, and cannot be confirmed", async () => {
-  daemon.respond({ ...guests(guest("vm1")), "/v1/snapshots": [snapshot("good")] });
+  daemon.respond({ ...guests(guest("vm1", { state: "paused" })), "/v1/snapshots": [snapshot("good")] });
   const losses = [{ object: "guest vm1", what: "its changes since snapshot good" }];
   daemon.plan = ({ kind, assume_stopped }) =>
     kind === "snapshot.revert" && assume_stopped ? { losses, ...stopFirst("vm1") } : {};

@@ -190,8 +190,8 @@ test("a record is listed only if it needs attention", async () => {
 test("unknown holders are not shown as free, and a failed listing hides old data", async () => {
   daemon.respond({ "/v1/volumes": [volume("vg/a"), volume("vg/b", { known: "unknown" })] });
   await visit(page, "Volumes");
-  await row(page, "vg/a").getByText("free").waitFor();
-  assert.doesNotMatch(await row(page, "vg/b").innerText(), /free/);
+  await row(page, "vg/a").getByText("no host").waitFor();
+  assert.doesNotMatch(await row(page, "vg/b").innerText(), /no host/);
   daemon.respond({ "/v1/volumes": undefined });
   await page.getByText("Cannot load the volumes").waitFor();
   assert.equal(await page.getByRole("row").count(), 0);

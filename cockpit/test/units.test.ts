@@ -51,6 +51,10 @@ test("a remedy has an action only if that does the same", () => {
     ["guest resume web", "guest.resume", { guest: "web" }],
     ["guest migrate web --to-host kvm-b", "guest.migrate", { guest: "web", to: "kvm-b" }],
     ["snapshot delete web old", "snapshot.delete", { guest: "web", name: "old" }],
+    ["host restore kvm-b", "host.restore", { host: "kvm-b" }],
+    ["host drain kvm-b", "host.drain", { host: "kvm-b", to: undefined }],
+    ["vg evacuate old --reopen", "vg.evacuate", { vg: "old", reopen: true }],
+    ["volume template --undo vg/linux", "volume.template", { volume: "vg/linux", undo: true }],
     ["volume delete vg/old", "volume.delete", { volume: "vg/old" }],
   ] as const) {
     assert.deepEqual(requestOf(`virtlvm ${line}`), { kind, args });

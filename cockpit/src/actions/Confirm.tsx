@@ -7,6 +7,7 @@ import type { CommandRequest } from "../api/types.ts";
 import { Loaded } from "../widgets/Loaded.tsx";
 import type { Action, Value } from "./action.ts";
 import { Input } from "./Input.tsx";
+import { Oversize } from "./Oversize.tsx";
 import { Plan } from "./Plan.tsx";
 import type { Turns } from "./Rolling.tsx";
 import { Refusal, Step } from "./Step.tsx";
@@ -57,7 +58,7 @@ function Review({
   const [typed, setTyped] = useState("");
   const plans = useQuery({
     queryKey: ["plan", key],
-    queryFn: ({ signal }) => planAll(client, requests, key, signal),
+    queryFn: ({ signal }) => planAll(client, requests, key, signal, action.check),
     staleTime: Infinity,
   });
   const { planned = [], refused = [] } = plans.data ?? {};
@@ -111,6 +112,7 @@ function Review({
       {refused.map(({ guest, error }, i) => (
         <Refusal key={i} title={isOneOfSeveral ? `${guest} is skipped` : refusal} error={error} />
       ))}
+      {planned[0] && <Oversize planned={planned[0]} />}
       <Loaded query={plans} what="the plan">
         {() => (onceStopped ? <Plan plans={[onceStopped]} /> : planned.length > 0 && shown)}
       </Loaded>

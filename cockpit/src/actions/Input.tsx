@@ -1,7 +1,7 @@
 import { Checkbox, FormGroup, FormHelperText, FormSelect, FormSelectOption, TextArea, TextInput } from "@patternfly/react-core";
 import { useEffect } from "react";
 import { useLive } from "../api/session.ts";
-import type { Volume } from "../api/types.ts";
+import type { Host, Volume } from "../api/types.ts";
 import { Loaded } from "../widgets/Loaded.tsx";
 import type { Field, Value } from "./action.ts";
 
@@ -37,10 +37,12 @@ function Choice({ names, labels, ...props }: Props & { names: string[]; labels?:
   );
 }
 
+const isUp = ({ state, daemon }: Host) => daemon !== undefined && state !== "fail" && state !== "dead";
+
 function HostChoice(props: Props) {
   return (
     <Loaded query={useLive("/v1/hosts")} what="the hosts">
-      {(hosts) => <Choice {...props} names={hosts.map((host) => host.name)} />}
+      {(hosts) => <Choice {...props} names={hosts.filter(isUp).map((host) => host.name)} />}
     </Loaded>
   );
 }

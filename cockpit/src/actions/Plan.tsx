@@ -8,8 +8,13 @@ import { Warning } from "../widgets/Warning.tsx";
 
 const distinct = (texts: string[]) => [...new Set(texts)];
 
-/** Keeps a host name on one line. */
-const place = (name = "") => <span className={name.includes("/") ? "message" : "nowrap"}>{name}</span>;
+/** Keeps a name on one line, unless it is a path. */
+const place = (name?: string) => name && <span className={/^(file )?\//.test(name) ? "message" : "nowrap"}>{name}</span>;
+
+/** A guest's record is an internal volume, which follows the guest. */
+const isShown = (name: string) => !/^(volume )?[^/ ]+\/virtlvm-record-/.test(name);
+
+const isAbout = (object: string, { volume }: Schemas["PlannedVolume"]) => [`volume ${volume}`, `file ${volume}`].includes(object);
 
 const valueOf = (text?: string) => (text ? <span className="message">{text}</span> : <span className="subtle">none</span>);
 
@@ -33,9 +38,20 @@ function Losses({ losses }: { losses: Schemas["PlannedLoss"][] }) {
   );
 }
 
-/** Leaves out what the table of guests says. */
-const changesOf = ({ changes, guests = [] }: Schemas["CommandPlan"]) =>
-  changes?.filter(({ object, property }) => property !== "state" || !guests.some(({ guest }) => object === `guest ${guest}`));
+/** Leaves out what the tables of guests and volumes say. */
+function changesOf({ changes, guests = [], volumes }: Schemas["CommandPlan"]) {
+  return changes?.filter(({ object, property }) => {
+    if (property === "state") return !guests.some(({ guest }) => object === `guest ${guest}`);
+    if (property === "location" && volumes.some((row) => isAbout(object, row))) return false;
+    return isShown(object);
+  });
+}
+
+/** Leaves out the deletions that the losses list. */
+function volumesOf({ volumes, losses = [] }: Schemas["CommandPlan"]) {
+  const isLost = (row: Schemas["PlannedVolume"]) => row.tier === "delete" && losses.some(({ object }) => isAbout(object, row));
+  return volumes.filter((row) => isShown(row.volume) && !isLost(row));
+}
 
 /** Leaves out that a guest must be stopped first, which the dialog says with its remedy. */
 const notesOf = ({ notes, stop_first: stop }: Schemas["CommandPlan"]) => notes?.filter((note) => note !== stop?.note);
@@ -47,11 +63,12 @@ function Changes({ changes }: { changes: Schemas["PlannedChange"][] }) {
   return (
     <Rows
       what="changes"
+      omitsEmpty
       rows={changes}
       columns={{
-        Object: (row) => <span className="message">{row.object}</span>,
-        Property: (row) => <span className="message">{row.property}</span>,
-        From: (row) => valueOf(row.from),
+        Object: (row) => place(row.object),
+        Property: (row) => row.property,
+        From: (row) => changes.some(({ from }) => from) && valueOf(row.from),
         To: (row) => (
           <>
             {valueOf(row.to)} {detailOf(row.detail)}
@@ -66,9 +83,10 @@ function Guests({ guests }: { guests: Schemas["PlannedGuest"][] }) {
   return (
     <Rows
       what="affected guests"
+      omitsEmpty
       rows={guests}
       columns={{
-        Guest: (row) => row.guest,
+        Guest: (row) => place(row.guest),
         From: (row) => place(row.from),
         To: (row) => place(row.to),
         Reason: ({ reason, to, hosts = [] }) => (
@@ -93,13 +111,14 @@ function Volumes({ volumes }: { volumes: Schemas["PlannedVolume"][] }) {
   return (
     <Rows
       what="affected volumes"
+      omitsEmpty
       rows={volumes}
       columns={{
         Volume: (row) => place(row.volume),
         Disk: (row) => [row.disk, row.guest].filter(Boolean).join(" of "),
         To: (row) => place(row.to),
         Data: effectOf,
-        Reason: (row) => <Message text={row.reason} />,
+        Reason: (row) => row.reason && <Message text={row.reason} />,
       }}
     />
   );
@@ -110,6 +129,7 @@ function BackupRows({ what, backups }: { what: string; backups: Schemas["Planned
   return (
     <Rows
       what={what}
+      omitsEmpty
       rows={backups}
       columns={{
         Backup: (row) => row.id,
@@ -148,10 +168,10 @@ export function Plan({ plans }: { plans: Schemas["CommandPlan"][] }) {
         facts={{
           Command: kind,
           "Runs on": distinct(plans.map((plan) => plan.host)).join(", "),
-          Affects: !wholeCluster && distinct(all((plan) => plan.targets)).join(", "),
+          Affects: !wholeCluster && distinct(all((plan) => plan.targets).filter(isShown)).join(", "),
         }}
       />
-      <Losses losses={all((plan) => plan.losses)} />
+      <Losses losses={all((plan) => plan.losses).filter(({ object }) => isShown(object))} />
       {distinct(all((plan) => plan.warnings).map(({ message }) => message)).map((message) => (
         <Warning key={message} text={message} />
       ))}
@@ -161,7 +181,7 @@ export function Plan({ plans }: { plans: Schemas["CommandPlan"][] }) {
       <Remedies of={[...new Map(all(remediesOf).map((remedy) => [remedy.line, remedy])).values()]} />
       <Changes changes={all(changesOf)} />
       {(guests.length > 0 || wholeCluster) && <Guests guests={guests} />}
-      <Volumes volumes={all((plan) => plan.volumes)} />
+      <Volumes volumes={all(volumesOf)} />
       <Backups backups={all((plan) => plan.backups)} />
       {plans.map(
         ({ definition }, i) =>

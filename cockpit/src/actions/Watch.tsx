@@ -1,5 +1,6 @@
 import { Alert, Button } from "@patternfly/react-core";
-import type { ReactNode } from "react";
+import { useQueryClient } from "@tanstack/react-query";
+import { useEffect, type ReactNode } from "react";
 import { useCommand, useEveryCommand } from "../api/session.ts";
 import { href } from "../route.ts";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress.tsx";
@@ -46,6 +47,12 @@ export function Watch({ submitted, isPartial, children, close, finish }: Props) 
   const accepted = submitted.filter((one) => "id" in one);
   const ids = accepted.map(({ id }) => id);
   const succeeded = useEveryCommand(ids, (command) => resultOf(command) === "succeeded") && !isPartial;
+  const haveEnded = useEveryCommand(ids, (command) => resultOf(command) !== "in progress");
+  const cache = useQueryClient();
+  // The events of this host do not cover what a command has changed on another.
+  useEffect(() => {
+    if (haveEnded) void cache.invalidateQueries({ queryKey: ["live"] });
+  }, [cache, haveEnded]);
   const several = Boolean(isPartial) || submitted.length > 1;
   const buttons = (
     <>

@@ -1,6 +1,6 @@
 // An action describes a dialog: what it asks for, and the commands that it submits.
 import type { Client } from "../api/client.ts";
-import type { CommandRequest, Volume } from "../api/types.ts";
+import type { CommandRequest, Schemas, Volume } from "../api/types.ts";
 
 /** Returns the text of a field. It is empty for a cleared checkbox and for a field that is not shown. */
 export type Value = (field: string) => string;
@@ -33,6 +33,8 @@ export interface Action {
   destroys?: { warning: string; name: string; unless?: (value: Value) => boolean };
   /** Several commands are independent of each other. Throws if a value is invalid. */
   request: (value: Value) => CommandRequest | CommandRequest[];
+  /** Throws if a plan is not what the action stands for. */
+  check?: (plan: Schemas["CommandPlan"]) => void;
   /** Its commands are reboots, each of which waits until the previous guest answers again. */
   rolling?: (value: Value) => boolean;
   /** It is also offered to a delegate who may submit this type for one of these guests. */

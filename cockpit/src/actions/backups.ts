@@ -190,6 +190,8 @@ const setPolicy = (name: string, value: Value, read: ReturnType<typeof edits>): 
   },
 });
 
+const exists = (policy: string) => new Error(`${policy} already exists; edit it, or choose another name`);
+
 export const createPolicy = (existing: Policy[], guests?: string[]): Action => ({
   verb: guests ? "Create policy for them" : "Create policy",
   title: "Create a backup policy",
@@ -199,9 +201,13 @@ export const createPolicy = (existing: Policy[], guests?: string[]): Action => (
   ],
   request(value) {
     const name = value("name");
-    if (existing.some((other) => other.name === name))
-      throw new Error(`policy ${name} already exists; edit it, or choose another name`);
+    if (existing.some((other) => other.name === name)) throw exists(`policy ${name}`);
     return setPolicy(name, value, (field, parse) => parse(value(field)));
+  },
+  // The same command edits a policy. Only one that exists has an ID, and the confirmation is bound to that.
+  check({ changes }) {
+    const edit = changes?.find(({ id }) => id);
+    if (edit) throw exists(edit.object);
   },
 });
 
@@ -215,7 +221,7 @@ export function editPolicy(policy: Policy): Action {
   };
 }
 
-export const runPolicy = ({ name }: Policy): Action => ({
+export const runPolicy = ({ name }: Pick<Policy, "name">): Action => ({
   verb: "Run now",
   title: `Run backup policy ${name} now`,
   explanation: "The hosts back up its guests in the background, and prune as after a scheduled run.",

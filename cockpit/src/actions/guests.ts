@@ -154,7 +154,7 @@ export const enableHAOfAll = (guests: Guest[]): Action => ({
     })),
 });
 
-export const disableHA = (...guests: Guest[]): Action => ({
+export const disableHA = (...guests: Named[]): Action => ({
   verb: "Disable HA",
   title: `Disable the automatic restart of ${subject(guests)}`,
   request: () => guests.map(({ name }) => ({ kind: "ha.disable", args: { guest: name } })),

@@ -43,6 +43,18 @@ const mailOf = (value: Value): Schemas["MailSettings"] => ({
   password: value("password") || undefined,
 });
 
+const noProxy = "none";
+
+/** The present proxy is read without its user and password, so to send it back would remove them. */
+const proxyField = (present?: string): Field => ({
+  name: "proxy",
+  label: "Proxy",
+  optional: !present,
+  help: present
+    ? `At present ${present}. Enter it again, with its user and password if it has any, or ${noProxy}.`
+    : "Such as http://proxy:3128. A user and password in it are not shown afterwards.",
+});
+
 const webhookFields = (webhook?: Schemas["WebhookSettings"]): Field[] => [
   { name: "url", label: "URL", help: "Only its scheme and host are shown afterwards." },
   {
@@ -51,13 +63,7 @@ const webhookFields = (webhook?: Schemas["WebhookSettings"]): Field[] => [
     choices: ["plain", "slack", "mattermost", "teams", "discord", "telegram", "ntfy", "gotify"],
     initial: webhook?.format ?? "plain",
   },
-  {
-    name: "proxy",
-    label: "Proxy",
-    optional: true,
-    initial: webhook?.proxy,
-    help: "Such as http://proxy:3128. A user and password in it are not shown afterwards.",
-  },
+  proxyField(webhook?.proxy),
   {
     name: "header",
     label: "Headers",
@@ -74,7 +80,7 @@ const webhookOf = (value: Value): Schemas["WebhookSettings"] => ({
   url: value("url"),
   headers: parseHeaders(value("header")),
   format: value("format") === "plain" ? undefined : (value("format") as Schemas["WebhookSettings"]["format"]),
-  proxy: value("proxy") || undefined,
+  proxy: ["", noProxy].includes(value("proxy")) ? undefined : value("proxy"),
 });
 
 function targetAction(target: Pick<Target, "type"> & Partial<Target>, taken: Target[] = []) {

@@ -25,6 +25,13 @@ export const revert = (guest: string, name: string): Action => ({
   request: () => ({ kind: "snapshot.revert", args: { guest, name } }),
 });
 
+export const revertRunning = (guest: string, name: string): Action => ({
+  ...revert(guest, name),
+  explanation: "The guest is shut down first, and started again afterwards.",
+  delegable: { kind: "snapshot.rollback", guests: [{ name: guest }] },
+  request: () => ({ kind: "snapshot.rollback", args: { guest, name, start: true } }),
+});
+
 export const revertAll = (guests: { name: string }[]): Action => ({
   verb: "Revert",
   title: `Revert ${subject(guests)} to a snapshot`,

@@ -1,6 +1,7 @@
 // Plans commands, and submits each of them bound to its plan.
 import { ApiError, type Client } from "../api/client.ts";
 import type { CommandRequest, Schemas } from "../api/types.ts";
+import type { Action } from "./action.ts";
 
 /** A command that the daemon has accepted, or its refusal. `guest` tells several apart. */
 export type Submission = { guest: string; id: number } | { guest: string; error: Error };
@@ -23,7 +24,7 @@ export const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.gu
  * Each plan counts the guests of the earlier ones as placed, so that they do not all select one host. The daemon surveys the
  * cluster once for all plans with one `key`.
  */
-export async function planAll(client: Client, requests: CommandRequest[], key: string, signal: AbortSignal) {
+export async function planAll(client: Client, requests: CommandRequest[], key: string, signal: AbortSignal, check?: Action["check"]) {
   const planned: Planned[] = [];
   const refused: Refused[] = [];
   const placed: Schemas["PlannedGuest"][] = [];
@@ -32,6 +33,7 @@ export async function planAll(client: Client, requests: CommandRequest[], key: s
     try {
       const assume = placed.length > 0 ? placed : undefined;
       const plan = await client.post("/v1/commands/plan", { ...request, assume, assume_stopped: true }, { display: key });
+      check?.(plan);
       if (plan.stop_first) {
         const { note, remedy } = plan.stop_first;
         refused.push({ guest: guestOf(request), error: new ApiError(note, "in_use", [remedy]), onceStopped: plan });

@@ -58,7 +58,7 @@ export const resize = (volume: string, size?: number): Action => ({
   }),
 });
 
-export const toggleTemplate = (volume: Volume): Action => ({
+export const toggleTemplate = (volume: Pick<Volume, "name" | "template">): Action => ({
   verb: volume.template ? "Unmark template" : "Mark as template",
   title: `Make ${volume.name} ${volume.template ? "an ordinary volume" : "a read-only template for new guests"}`,
   request: () => ({ kind: "volume.template", args: { volume: volume.name, undo: volume.template } }),

@@ -101,13 +101,13 @@ export function useEveryCommand(ids: number[], condition: (command: Command) => 
   });
 }
 
-/** Checks all hosts. This runs many programs, so it repeats only on request. */
-export function useChecks() {
+/** Checks all hosts. This runs many programs, so it repeats only on request, and when the keys of the raised alarms change. */
+export function useChecks(raised?: string[]) {
   const client = useClient();
   return useQuery({
-    queryKey: ["checks"],
+    queryKey: ["checks", raised],
     queryFn: () => client.get("/v1/check/alarms"),
-    enabled: client.writable,
+    enabled: client.writable && raised !== undefined,
     staleTime: Infinity,
   });
 }

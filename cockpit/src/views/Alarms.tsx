@@ -3,6 +3,7 @@ import type { UseQueryResult } from "@tanstack/react-query";
 import { useState } from "react";
 import { ActionButton } from "../actions/ActionButton.tsx";
 import { silence, unsilence } from "../actions/notifications.ts";
+import { unreported } from "../alarms.ts";
 import { useChecks, useClient, useLive } from "../api/session.ts";
 import type { Schemas } from "../api/types.ts";
 import { formatTime } from "../format.ts";
@@ -16,10 +17,12 @@ function from(query: UseQueryResult<Alarm[]>, what: string): Alarm[] {
   return [{ kind: "unknown", severity: "critical", title: `Cannot load ${what}`, detail: query.error.message }];
 }
 
-function Entry({ alarm, notifies }: { alarm: Alarm; notifies: boolean }) {
+/** `checked` is the time of a finding of the checks, which causes no notification. */
+function Entry({ alarm, checked }: { alarm: Alarm; checked?: number }) {
   const { key, severity, title, detail, remedy, remedies, hosts, since, silenced_until: until } = alarm;
   const notes = [
     since && `Since ${formatTime(since)}.`,
+    checked && `Found by the check of ${formatTime(new Date(checked).toISOString())}.`,
     hosts && `Reported by ${hosts.join(", ")}.`,
     until && `Silenced until ${formatTime(until)}.`,
   ];
@@ -39,7 +42,7 @@ function Entry({ alarm, notifies }: { alarm: Alarm; notifies: boolean }) {
       )}
       <p className="subtle">
         {notes.filter(Boolean).join(" ")}{" "}
-        {notifies && key && <ActionButton inline action={until ? unsilence(key) : silence(key)} />}
+        {checked === undefined && key && <ActionButton inline action={until ? unsilence(key) : silence(key)} />}
       </p>
     </Alert>
   );
@@ -51,10 +54,11 @@ const shownAtFirst = 4;
 
 export function Alarms() {
   const { writable } = useClient();
-  const [live, checks] = [useLive("/v1/alarms"), useChecks()];
+  const live = useLive("/v1/alarms");
   const [expanded, setExpanded] = useState(false);
   const raised = from(live, "the alarms");
-  const alarms = [...raised, ...(writable ? from(checks, "the checks") : [])];
+  const checks = useChecks(live.isFetched ? raised.map(({ key, kind }) => key ?? kind).sort() : undefined);
+  const alarms = [...raised, ...(writable ? unreported(from(checks, "the checks"), raised) : [])];
   alarms.sort((a, b) => isSilenced(a) - isSilenced(b) || a.severity.localeCompare(b.severity));
   const loading = live.isLoading || checks.isLoading;
   const checkAgain = writable && (
@@ -71,7 +75,7 @@ export function Alarms() {
   return (
     <Section title="Alarms" actions={checkAgain}>
       {alarms.slice(0, expanded ? undefined : shownAtFirst).map((alarm, i) => (
-        <Entry key={i} alarm={alarm} notifies={raised.includes(alarm)} />
+        <Entry key={i} alarm={alarm} checked={raised.includes(alarm) ? undefined : checks.dataUpdatedAt} />
       ))}
       {alarms.length > shownAtFirst && (
         <Button variant="link" isInline aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>

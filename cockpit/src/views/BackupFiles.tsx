@@ -95,6 +95,7 @@ function Files({ files, visit, download }: { files: GuestFile[]; visit: (path: s
   return (
     <Listing
       what="files"
+      isInDialog
       rows={files}
       id={(file) => file.path}
       text={(file) => [nameOf(file)]}

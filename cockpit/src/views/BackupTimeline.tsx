@@ -1,7 +1,7 @@
 import { Button } from "@patternfly/react-core";
 import { useState } from "react";
-import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
-import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../actions/backups.ts";
+import { ActionButtons } from "../actions/ActionButton.tsx";
+import { backUp, deleteBackup, restoreBackup, testBackup, undoRestore, verify } from "../actions/backups.ts";
 import { listOmitted, newestFirst, type FoundBackup } from "../api/backups.ts";
 import { useClient, useLive } from "../api/session.ts";
 import type { Schemas } from "../api/types.ts";
@@ -65,7 +65,7 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
   return (
     <Section
       title={`Backups of ${current ?? backups[0]?.guest ?? uuid}`}
-      actions={current && <ActionButton action={backUp({ name: current })} />}
+      actions={current && <ActionButtons of={[backUp({ name: current }), undoRestore(current)]} />}
     >
       {writable ? (
         <Loaded query={query} what="the backups">

@@ -1,9 +1,9 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
-import { useState } from "react";
 import { useAuditEntry } from "../api/audit.ts";
 import { useConnection, useLive } from "../api/session.ts";
 import type { Command, Schemas } from "../api/types.ts";
 import { formatTime } from "../format.ts";
+import { useRemembered } from "../remembered.ts";
 import { href } from "../route.ts";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress.tsx";
 import { Listing, Rows } from "../widgets/Listing.tsx";
@@ -29,7 +29,7 @@ const abridge = (names: string[]) =>
 const modes = ["All commands", "Steps and queries"] as const;
 
 export function Commands() {
-  const [mode, setMode] = useState<(typeof modes)[number]>("All commands");
+  const [mode, setMode] = useRemembered<(typeof modes)[number]>("mode of commands", "All commands");
   const actions = (
     <ToggleGroup isCompact aria-label="Entries">
       {modes.map((text) => (

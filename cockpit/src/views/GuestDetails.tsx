@@ -96,14 +96,14 @@ function Details({ guest }: { guest: Guest }) {
         <DiskCopies drives={resources?.drives} />
         <Summary guest={guest} resources={resources} />
       </Section>
-      <GuestLoad guest={guest} cpus={resources?.cpus} />
+      <GuestLoad guest={guest} />
       {!isDelegate && (
         <Loaded query={query} what="the disks">
           {() => resources && (resources.drives ?? !resources.problem) && <Disks guest={guest} drives={resources.drives ?? []} />}
         </Loaded>
       )}
       <Settings guest={guest} />
-      <Snapshots guest={guest.name} />
+      <Snapshots guest={guest} />
       {!isDelegate && <BackupTimeline uuid={guest.uuid} current={guest.name} />}
       <History guest={guest.name} uuid={guest.uuid} />
       {!isDelegate && <Migrations guest={guest.name} />}

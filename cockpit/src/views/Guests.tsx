@@ -1,5 +1,5 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
-import { useState, type ReactNode } from "react";
+import type { ReactNode } from "react";
 import { ActionButtons } from "../actions/ActionButton.tsx";
 import { backUp } from "../actions/backups.ts";
 import { disableHA, enableHAOfAll, migrate, reboot, resume, shutDown, start } from "../actions/guests.ts";
@@ -13,6 +13,7 @@ import { useFacts } from "../api/safety.ts";
 import { useLive } from "../api/session.ts";
 import { isOff, type Guest, type Resources } from "../api/types.ts";
 import { formatSize } from "../format.ts";
+import { useRemembered } from "../remembered.ts";
 import { href } from "../route.ts";
 import { concerns, judge, type Concern, type Verdict } from "../safety.ts";
 import { BackupAge } from "../widgets/BackupAge.tsx";
@@ -25,7 +26,7 @@ import { Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
 import { Warning } from "../widgets/Warning.tsx";
 import { describeUse } from "./Disks.tsx";
-import { GuestLoadCell, guestLoadValue, loadColumns, LoadProblems } from "./Load.tsx";
+import { GuestLoadCell, guestLoadValue, loadColumns, LoadProblems, ProcessorUnit } from "./Load.tsx";
 
 /** Each action applies to the guests whose state allows it. The daemon decides for a guest on an unreachable host. */
 export function mainActions(...guests: Guest[]) {
@@ -94,7 +95,7 @@ export function GuestsOfConcern({ concern }: { concern: Concern }) {
 }
 
 export function Guests({ only }: { only?: { title: string; verdict: (guest: Guest) => Verdict } }) {
-  const [showsLoad, setShowsLoad] = useState(false);
+  const [showsLoad, setShowsLoad] = useRemembered("load of guests", false);
   const resources = useLive("/v1/cluster/resources");
   const byUUID = new Map(current(resources)?.map((guest) => [guest.uuid, guest]));
   const lastBackup = useLastBackups();
@@ -109,16 +110,39 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
     Disks: described(({ drives = [] }) => describeUse(drives.filter(({ device }) => device !== "cdrom"))),
     Address: described((found) => <FirstAddress all={addressesOf(found)} />),
   };
-  const plotColumns = loadColumns(guestMeasures, (guest: Guest, measure) => (
-    <GuestLoadCell guest={guest} measure={measure} cpus={byUUID.get(guest.uuid)?.cpus} />
-  ));
   const load = useLoad();
-  const loadValues = loadColumns(guestMeasures, (guest: Guest, measure) =>
-    guestLoadValue(load, guest, measure, byUUID.get(guest.uuid)?.cpus),
-  );
-  const safetyColumns = {
+  const loadValues = loadColumns(guestMeasures, (guest: Guest, measure) => guestLoadValue(load, guest, measure));
+  const Host = (guest: Guest) => <span className="nowrap">{guest.host ?? (showsLoad && guest.state)}</span>;
+  const columnsOfLoad = {
+    Name: (guest: Guest) => (
+      <span className="nowrap">
+        <Link view="guests" name={guest.name} /> {guest.host && guest.state !== "running" && <State state={guest.state} />}
+      </span>
+    ),
+    Host,
+    ...loadColumns(guestMeasures, (guest: Guest, measure) => <GuestLoadCell guest={guest} measure={measure} />),
+  };
+  const columnsOfResources = {
+    Name: (guest: Guest) => (
+      <>
+        <Link view="guests" name={guest.name} /> {only?.verdict(guest) === "unknown" && <State state="undetermined" />}
+        {guest.tags && <div className="subtle message">{guest.tags.join(", ")}</div>}
+      </>
+    ),
+    State: (guest: Guest) => (
+      <>
+        <State state={guest.state} /> <Unfinished {...byUUID.get(guest.uuid)} />
+      </>
+    ),
+    Host,
+    ...resourceColumns,
     HA: restartOf,
     "Last backup": (guest: Guest) => <BackupAge {...lastBackup(guest.uuid)} />,
+    Actions: (guest: Guest) => (
+      <ActionButtons inline of={mainActions(guest)}>
+        <ConsoleButton inline guest={guest.name} running={Boolean(guest.host)} />
+      </ActionButtons>
+    ),
   };
   const actions = (
     <>
@@ -131,6 +155,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
   );
   return (
     <Section title={only?.title ?? "Guests"} actions={actions}>
+      {showsLoad && <ProcessorUnit />}
       {showsLoad && <LoadProblems />}
       <Warning text={resources.isError && `Cannot load the resources of the guests: ${resources.error.message}`} />
       <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
@@ -150,27 +175,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
               )}
               sortable={showsLoad ? loadValues : undefined}
               secondary={showsLoad ? ["CPU wait", "Resident", "IOPS", "Latency"] : ["CPUs", "Memory", "Disks", "HA"]}
-              columns={{
-                Name: (guest) => (
-                  <>
-                    <Link view="guests" name={guest.name} />{" "}
-                    {only?.verdict(guest) === "unknown" && <State state="undetermined" />}
-                    {guest.tags && <div className="subtle message">{guest.tags.join(", ")}</div>}
-                  </>
-                ),
-                State: (guest) => (
-                  <>
-                    <State state={guest.state} /> <Unfinished {...byUUID.get(guest.uuid)} />
-                  </>
-                ),
-                Host: (guest) => <span className="nowrap">{guest.host}</span>,
-                ...(showsLoad ? plotColumns : { ...resourceColumns, ...safetyColumns }),
-                Actions: (guest) => (
-                  <ActionButtons inline of={mainActions(guest)}>
-                    <ConsoleButton inline guest={guest.name} running={Boolean(guest.host)} />
-                  </ActionButtons>
-                ),
-              }}
+              columns={showsLoad ? columnsOfLoad : columnsOfResources}
             />
           </>
         )}

@@ -34,6 +34,7 @@ function LoadSection({ guest, children }: { guest?: Guest; children: (load: Load
   return (
     <Section title="Load" actions={load && <span className="subtle">Last {formatDuration(load.span / 1000)}</span>}>
       {load ? children(load) : <Spinner size="md" aria-label="Measuring the load" />}
+      {guest && <ProcessorUnit />}
       <LoadProblems guest={guest} />
     </Section>
   );
@@ -61,7 +62,7 @@ export function HostsLoad({ hosts }: { hosts: string[] }) {
   );
 }
 
-export function GuestLoad({ guest, cpus }: { guest: Guest; cpus?: number }) {
+export function GuestLoad({ guest }: { guest: Guest }) {
   if (isOff(guest)) return null;
   return (
     <LoadSection guest={guest}>
@@ -70,7 +71,7 @@ export function GuestLoad({ guest, cpus }: { guest: Guest; cpus?: number }) {
           {guestMeasures.map((measure) => (
             <div key={measure} role="group" aria-label={measure}>
               <strong>{measure}</strong>
-              <LoadPlot measure={measure} span={load.span} {...seriesOf(load, guest, cpus)} />
+              <LoadPlot measure={measure} span={load.span} {...seriesOf(load, guest)} />
             </div>
           ))}
         </div>
@@ -79,20 +80,18 @@ export function GuestLoad({ guest, cpus }: { guest: Guest; cpus?: number }) {
   );
 }
 
-/** The `cpus` of its definition count if a guest's host does not report the current number. */
-function seriesOf(load: Load | undefined, guest: Guest, cpus?: number) {
-  const series = load?.guests.get(guest.uuid);
-  return { points: series?.points, cpus: series?.cpus ?? cpus };
-}
+const seriesOf = (load: Load | undefined, guest: Guest) => ({ points: load?.guests.get(guest.uuid)?.points, cpus: 1 });
+
+export const ProcessorUnit = () => <p className="subtle">For CPU and CPU wait, 100% is one processor.</p>;
 
 /** The value by which the list of guests is sorted. */
-export const guestLoadValue = (load: Load | undefined, guest: Guest, measure: Measure, cpus?: number) =>
-  currentValue({ measure, ...seriesOf(load, guest, cpus) });
+export const guestLoadValue = (load: Load | undefined, guest: Guest, measure: Measure) =>
+  currentValue({ measure, ...seriesOf(load, guest) });
 
-/** A cell in the list of guests, which has room for only some plots. */
-export function GuestLoadCell({ guest, cpus, measure }: { guest: Guest; cpus?: number; measure: Measure }) {
+/** A cell in the list of guests, which has room for only one plot. */
+export function GuestLoadCell({ guest, measure }: { guest: Guest; measure: Measure }) {
   const load = useLoad();
   if (!load || isOff(guest)) return null;
-  const values = { measure, ...seriesOf(load, guest, cpus) };
-  return hostMeasures.includes(measure) ? <LoadPlot compact span={load.span} {...values} /> : <LoadFigure {...values} />;
+  const values = { measure, ...seriesOf(load, guest) };
+  return measure === "CPU" ? <LoadPlot compact span={load.span} {...values} /> : <LoadFigure {...values} />;
 }

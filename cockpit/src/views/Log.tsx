@@ -6,6 +6,7 @@ import { useConnection } from "../api/session.ts";
 import type { LogEntry, Schemas } from "../api/types.ts";
 import { useDebounced } from "../clock.ts";
 import { formatSpan, formatTime } from "../format.ts";
+import { useRemembered } from "../remembered.ts";
 import { href } from "../route.ts";
 import { Rows } from "../widgets/Listing.tsx";
 import { Loaded } from "../widgets/Loaded.tsx";
@@ -106,9 +107,9 @@ function endOfMinute(local: string) {
 
 /** What people have done and what has happened, on all hosts. */
 export function Log() {
-  const [search, setSearch] = useState("");
-  const [onlyPeople, setOnlyPeople] = useState(false);
-  const [until, setUntil] = useState("");
+  const [search, setSearch] = useRemembered("search of log", "");
+  const [onlyPeople, setOnlyPeople] = useRemembered("people of log", false);
+  const [until, setUntil] = useRemembered("end of log", "");
   const filter = { text: useDebounced(search.trim()), until: endOfMinute(useDebounced(until)), onlyPeople };
   if (!useMayAct()) return <WithheldHistory title="Log" />;
   return (

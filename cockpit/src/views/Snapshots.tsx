@@ -1,8 +1,8 @@
 import { Flex } from "@patternfly/react-core";
 import { ActionButton } from "../actions/ActionButton.tsx";
-import { createSnapshot, deleteSnapshot, revert } from "../actions/snapshots.ts";
+import { createSnapshot, deleteSnapshot, revert, revertRunning } from "../actions/snapshots.ts";
 import { useLive } from "../api/session.ts";
-import type { Schemas } from "../api/types.ts";
+import type { Guest, Schemas } from "../api/types.ts";
 import { forest } from "../forest.ts";
 import { formatTime } from "../format.ts";
 import { Loaded } from "../widgets/Loaded.tsx";
@@ -11,15 +11,16 @@ import { State } from "../widgets/State.tsx";
 import { Tree } from "../widgets/Tree.tsx";
 import { Warning } from "../widgets/Warning.tsx";
 
-function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["GuestSnapshot"] }) {
+function Snapshot({ guest, snapshot }: { guest: Guest; snapshot: Schemas["GuestSnapshot"] }) {
+  const revertTo = guest.state === "running" ? revertRunning : revert;
   return (
     <>
       <Flex columnGap={{ default: "columnGapSm" }}>
         <strong>{snapshot.name}</strong>
         {snapshot.current && <State state="current" />}
         <span className="subtle">{formatTime(snapshot.created)}</span>
-        <ActionButton inline action={revert(guest, snapshot.name)} />
-        <ActionButton inline action={deleteSnapshot(guest, snapshot)} />
+        <ActionButton inline action={revertTo(guest.name, snapshot.name)} />
+        <ActionButton inline action={deleteSnapshot(guest.name, snapshot)} />
       </Flex>
       <div>{snapshot.description}</div>
       <Warning text={snapshot.problem} />
@@ -27,10 +28,10 @@ function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["Guest
   );
 }
 
-export function Snapshots({ guest }: { guest: string }) {
+export function Snapshots({ guest }: { guest: Guest }) {
   return (
-    <Section title="Snapshots" actions={<ActionButton action={createSnapshot({ name: guest })} />}>
-      <Loaded query={useLive("/v1/snapshots", { guest })} what="the snapshots">
+    <Section title="Snapshots" actions={<ActionButton action={createSnapshot(guest)} />}>
+      <Loaded query={useLive("/v1/snapshots", { guest: guest.name })} what="the snapshots">
         {(all) =>
           all.length === 0 ? (
             <p className="subtle">No snapshots</p>

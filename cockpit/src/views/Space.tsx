@@ -2,10 +2,10 @@
 import { ActionButton } from "../actions/ActionButton.tsx";
 import { compact, deleteVolume, prune } from "../actions/volumes.ts";
 import { useLive } from "../api/session.ts";
-import type { Schemas } from "../api/types.ts";
+import type { Schemas, Volume } from "../api/types.ts";
 import { formatSize } from "../format.ts";
 import { Link } from "../widgets/Link.tsx";
-import { Rows } from "../widgets/Listing.tsx";
+import { Listing, Rows } from "../widgets/Listing.tsx";
 import { Loaded } from "../widgets/Loaded.tsx";
 import { Section } from "../widgets/Section.tsx";
 import { Warning } from "../widgets/Warning.tsx";
@@ -82,6 +82,49 @@ export function Space() {
     <Section title="Space">
       <Loaded query={useLive("/v1/space")} what="the use of the space">
         {(groups) => <Breakdown groups={groups} />}
+      </Loaded>
+    </Section>
+  );
+}
+
+/** Sums up the volumes of each guest as `virtlvm vg space --by guest` does, the largest first. */
+function sharesOf(volumes: Volume[]) {
+  const shares = new Map<string, Record<"disks" | "snapshots" | "other" | "total", number>>();
+  for (const { guest, purpose, size } of volumes) {
+    if (!guest || purpose === "template" || purpose === "internal") continue;
+    const share = shares.get(guest) ?? { disks: 0, snapshots: 0, other: 0, total: 0 };
+    share[purpose === "disk" ? "disks" : purpose === "snapshot" ? "snapshots" : "other"] += size;
+    share.total += size;
+    shares.set(guest, share);
+  }
+  return [...shares].map(([guest, share]) => ({ guest, ...share })).sort((a, b) => b.total - a.total);
+}
+
+export function SpaceByGuest() {
+  return (
+    <Section title="Space by guest">
+      <Loaded query={useLive("/v1/volumes", { purposes: true })} what="the volumes">
+        {(volumes) => (
+          <>
+            <Warning
+              text={volumes.some(({ purpose }) => purpose === "unknown") && "The guests of some volumes cannot be determined."}
+            />
+            <Listing
+              what="guests"
+              rows={sharesOf(volumes)}
+              id={(share) => share.guest}
+              text={(share) => [share.guest]}
+              sortable={{ Disks: (share) => share.disks, Snapshots: (share) => share.snapshots, Total: (share) => share.total }}
+              columns={{
+                Guest: (share) => <Link view="guests" name={share.guest} />,
+                Disks: (share) => formatSize(share.disks),
+                Snapshots: (share) => formatSize(share.snapshots),
+                Other: (share) => formatSize(share.other),
+                Total: (share) => formatSize(share.total),
+              }}
+            />
+          </>
+        )}
       </Loaded>
     </Section>
   );

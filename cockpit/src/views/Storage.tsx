@@ -10,7 +10,7 @@ import { Meter } from "../widgets/Meter.tsx";
 import { Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
 import { Warning } from "../widgets/Warning.tsx";
-import { Space } from "./Space.tsx";
+import { Space, SpaceByGuest } from "./Space.tsx";
 
 function Paths({ host, device, paths = [], problem }: Schemas["HostLUN"]) {
   return (
@@ -76,6 +76,7 @@ export function Storage() {
         {(groups) => groups.map((group) => <Group key={group.uuid} group={group} />)}
       </Loaded>
       <Space />
+      <SpaceByGuest />
     </>
   );
 }

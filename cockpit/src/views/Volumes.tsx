@@ -30,13 +30,29 @@ function Users({ lock }: { lock?: Lock }) {
   );
 }
 
+const purposes = new Map([
+  ["snapshot", "snapshot layer"],
+  ["backing", "backing image"],
+]);
+
+/** The guest that has or had a volume, whether or not it runs, and what the volume is for. */
+function Owner({ volume: { guest, target, purpose = "unknown" } }: { volume: Volume }) {
+  const use = purpose === "disk" ? (target ?? purpose) : (purposes.get(purpose) ?? purpose);
+  return (
+    <>
+      {guest && <Link view="guests" name={guest} />}{" "}
+      {purpose === "unknown" ? <State state="unknown" /> : <span className="subtle">{use}</span>}
+    </>
+  );
+}
+
 export function Volumes() {
   const locks = useLive("/v1/locks", { cluster: true });
   const all = current(locks);
   const lockOf = useMemo(() => new Map(all?.map((lock) => [lock.uuid, lock])), [all]);
   return (
     <Section title="Volumes" actions={<ActionButtons of={[createVolume, importVolume]} />}>
-      <Loaded query={useLive("/v1/volumes")} what="the volumes">
+      <Loaded query={useLive("/v1/volumes", { purposes: true })} what="the volumes">
         {(volumes) => (
           <Listing
             what="volumes"
@@ -45,11 +61,15 @@ export function Volumes() {
             text={(volume) => [
               volume.name,
               formatOf(volume),
+              volume.guest,
+              volume.purpose,
               ...volume.holders.map((h) => h.host),
               ...guestsOf(lockOf.get(volume.uuid)),
             ]}
+            sortable={{ Allocated: (volume) => volume.size }}
             columns={{
               Name: (volume) => <Link view="volumes" name={volume.name} />,
+              "Belongs to": (volume) => <Owner volume={volume} />,
               Format: formatOf,
               Allocated: (volume) =>
                 formatSize(volume.size) + (volume.virtual_size ? ` of ${formatSize(volume.virtual_size)}` : ""),

@@ -7,7 +7,7 @@ const modes = new Map([
   ["off", "active without a lock"],
 ]);
 
-/** The hosts that hold a volume. An empty list means free only if the holders are known. */
+/** The hosts that hold a volume. An empty list means that none does only if the holders are known. */
 export function Holders({ holders, known }: { holders: Schemas["Holder"][]; known: string }) {
   return (
     <>
@@ -17,7 +17,7 @@ export function Holders({ holders, known }: { holders: Schemas["Holder"][]; know
           {holder.state !== "live" && <State state={holder.state} />}
         </div>
       ))}
-      {known === "unknown" ? <State state="unknown" /> : holders.length === 0 && <span className="subtle">free</span>}
+      {known === "unknown" ? <State state="unknown" /> : holders.length === 0 && <span className="subtle">no host</span>}
     </>
   );
 }

@@ -2,6 +2,7 @@ import { Checkbox, Flex, FlexItem, Pagination, SearchInput } from "@patternfly/r
 import { Table, Tbody, Td, Th, Thead, Tr, type ThProps } from "@patternfly/react-table";
 import { useState, type ReactNode } from "react";
 import { useMayAct } from "../api/access.ts";
+import { useRemembered } from "../remembered.ts";
 
 interface Props<Row> {
   what: string;
@@ -14,12 +15,22 @@ interface Props<Row> {
   secondary?: string[];
   /** Returns the sort control of a column, if it has one. */
   sortOf?: (title: string, index: number) => ThProps["sort"];
+  /** Leaves out the columns in which no row has anything. */
+  omitsEmpty?: boolean;
+  /** Is told when the pointer enters and leaves the rows. */
+  onPoint?: (isInside: boolean) => void;
 }
 
-export function Rows<Row>({ what, rows, id, columns, secondary, sortOf }: Props<Row>) {
+export function Rows<Row>({ what, rows, id, columns, secondary, sortOf, omitsEmpty, onPoint }: Props<Row>) {
   const mayAct = useMayAct();
-  const shown = Object.entries(columns).filter(([title]) => mayAct || title !== "Actions");
-  const classOf = (title: string) => (title === "Select" ? "select" : secondary?.includes(title) ? "secondary" : undefined);
+  const shown = Object.entries(columns)
+    .filter(([title]) => mayAct || title !== "Actions")
+    .filter(([, cell]) => !omitsEmpty || rows.some((row) => Boolean(cell(row))));
+  function classOf(title: string) {
+    if (title === "Select") return "select";
+    if (title === "Name") return "name";
+    return secondary?.includes(title) ? "secondary" : undefined;
+  }
   if (rows.length === 0) return <p className="subtle">No {what}</p>;
   return (
     <div className="scrolls" tabIndex={0}>
@@ -33,7 +44,7 @@ export function Rows<Row>({ what, rows, id, columns, secondary, sortOf }: Props<
             ))}
           </Tr>
         </Thead>
-        <Tbody>
+        <Tbody onPointerEnter={() => onPoint?.(true)} onPointerLeave={() => onPoint?.(false)}>
           {rows.map((row, index) => (
             <Tr key={id?.(row) ?? index}>
               {shown.map(([title, cell]) => (
@@ -63,32 +74,47 @@ interface ListingProps<Row> extends Props<Row> {
   bulk?: (selected: Row[]) => ReactNode;
   /** The values of the columns by which the user can sort, by title. */
   sortable?: Record<string, (row: Row) => number | undefined>;
+  /** Back does not return to it, so its search is not remembered. */
+  isInDialog?: boolean;
+}
+
+interface Sorting {
+  title: string;
+  direction: "asc" | "desc";
 }
 
 /** Sorts by the column that the user has chosen, at first in descending order. Rows without a value come last. */
-function useSorting<Row>(rows: Row[], sortable: ListingProps<Row>["sortable"]) {
-  const [chosen, choose] = useState<{ title: string; direction: "asc" | "desc" }>();
+function useSorting<Row>({ rows, id, sortable }: Pick<ListingProps<Row>, "rows" | "id" | "sortable">, key?: string) {
+  const [chosen, choose] = useRemembered<Sorting | undefined>(key, undefined);
+  // The rows keep their positions while the pointer is on them, so that a click reaches the intended one.
+  const [held, hold] = useState<Map<string | number, number>>();
   const sortOf = (title: string, index: number): ThProps["sort"] =>
     sortable?.[title] && {
       columnIndex: index,
       sortBy: { defaultDirection: "desc", ...(chosen?.title === title && { index, direction: chosen.direction }) },
-      onSort: (_, __, direction) => choose({ title, direction }),
+      onSort: (_, __, direction) => {
+        choose({ title, direction });
+        hold(undefined);
+      },
     };
   const valueOf = chosen && sortable?.[chosen.title];
   if (!valueOf) return { sorted: rows, sortOf };
   const sign = chosen.direction === "asc" ? 1 : -1;
-  const rank = (row: Row) => sign * (valueOf(row) ?? sign * Number.MAX_SAFE_INTEGER);
-  return { sorted: [...rows].sort((a, b) => rank(a) - rank(b)), sortOf };
+  const rank = (row: Row) => (held ? (held.get(id(row)) ?? held.size) : sign * (valueOf(row) ?? sign * Number.MAX_SAFE_INTEGER));
+  const sorted = [...rows].sort((a, b) => rank(a) - rank(b));
+  const onPoint = (isInside: boolean) => hold(isInside ? new Map(sorted.map((row, index) => [id(row), index])) : undefined);
+  return { sorted, sortOf, onPoint };
 }
 
 /** A table that renders one page of the rows whose `text` contains every search term. */
-export function Listing<Row>({ text, tags, onSearch, bulk, sortable, ...table }: ListingProps<Row>) {
+export function Listing<Row>({ text, tags, onSearch, bulk, sortable, isInDialog, ...table }: ListingProps<Row>) {
   const selectable = useMayAct() && bulk;
   const [marked, setMarked] = useState<ReadonlySet<string | number>>(new Set());
-  const [search, setSearch] = useState("");
-  const [wantedPage, setPage] = useState(1);
+  const keyOf = (part: string) => (isInDialog ? undefined : `${part} of ${table.what}`);
+  const [search, setSearch] = useRemembered(keyOf("search"), "");
+  const [wantedPage, setPage] = useRemembered(keyOf("page"), 1);
   const terms = search.toLowerCase().split(/\s+/).filter(Boolean);
-  const { sorted, sortOf } = useSorting(table.rows, sortable);
+  const { sorted, sortOf, onPoint } = useSorting({ ...table, sortable }, keyOf("sorting"));
   const found = sorted.filter((row) => {
     const own = tags?.(row) ?? [];
     const all = [...text(row), ...own].join(" ").toLowerCase();
@@ -153,6 +179,7 @@ export function Listing<Row>({ text, tags, onSearch, bulk, sortable, ...table }:
       <Rows
         {...table}
         sortOf={sortOf}
+        onPoint={onPoint}
         columns={selectable ? { Select, ...table.columns } : table.columns}
         what={terms.length > 0 ? `matching ${table.what}` : table.what}
         rows={found.slice(first, first + pageSize)}

@@ -7,7 +7,7 @@ interface Scale {
   format: (value: number) => string;
   /** Smaller values do not fill a plot, so that an idle guest looks idle. */
   leastTop: number;
-  /** The values are a share of all processors. */
+  /** The values are numbers of processors. */
   perProcessor?: boolean;
 }
 
@@ -32,14 +32,13 @@ export const hostMeasures: Measure[] = ["CPU", "Disk", "Network"];
 interface Values {
   measure: Measure;
   points?: Point[];
-  /** The number of processors that is 100%. */
+  /** The number of processors that is 100%. For a guest it is one, as in `virtlvm top`. */
   cpus?: number;
 }
 
 function valueOf(scale: Scale, point: Point | undefined, summed: (keyof Rates)[], cpus?: number) {
   const sum = summed.reduce((total, rate) => total + (point?.[rate] ?? NaN), 0);
-  // A guest's time includes the threads of its emulator, so it can exceed that of its processors.
-  const value = scale.perProcessor ? Math.min(sum / (cpus ?? NaN), 1) : sum;
+  const value = scale.perProcessor ? sum / (cpus ?? NaN) : sum;
   return Number.isNaN(value) ? undefined : value;
 }
 
