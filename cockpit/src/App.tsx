@@ -16,6 +16,7 @@ import { Log } from "./views/Log.tsx";
 import { Notifications } from "./views/Notifications.tsx";
 import { Overview } from "./views/Overview.tsx";
 import { Storage } from "./views/Storage.tsx";
+import { Templates } from "./views/Templates.tsx";
 import { VolumeDetails, Volumes } from "./views/Volumes.tsx";
 import { Warning } from "./widgets/Warning.tsx";
 import { WithheldHistory } from "./widgets/WithheldHistory.tsx";
@@ -35,7 +36,13 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
     case "storage":
       return <Storage />;
     case "volumes":
-      return name ? <VolumeDetails name={name} /> : <Volumes />;
+      if (name) return <VolumeDetails name={name} />;
+      return (
+        <>
+          <Volumes />
+          <Templates />
+        </>
+      );
     case "backups":
       return name ? <BackupsOf key={name} uuid={name} dir={at} /> : <Backups dir={at} />;
     case "notifications":

@@ -134,6 +134,7 @@ export class StubDaemon {
       ...{ "/v1/version": version, "/v1/status": status(), "/v1/hosts": [host("kvm-a")], "/v1/vgs": [] },
       ...{ "/v1/alarms": [], "/v1/check/alarms": [], "/v1/cluster/resources": [], "/v1/cluster/capacity": [] },
       "/v1/space": [],
+      "/v1/backup/space": [],
       "/v1/access": { level: "root", grants: [], guests: [] },
       "/v1/cluster/settings": { settings: [] },
       "/v1/ha": { network_failover: false, hosts: [] },

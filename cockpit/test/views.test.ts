@@ -42,7 +42,11 @@ test("a finding of the checks has its time, repeats no alarm, and ends with the 
   const raised = { kind: "check", severity: "critical", silenced_until: "2030-01-01T00:00:00Z" } as const;
   daemon.respond({
     "/v1/alarms": [{ ...raised, key: "check/kvm-a/virtlvm.space", title: "the directory is missing" }],
-    "/v1/check/alarms": [finding("virtlvm.space", "kvm-a"), finding("virtlvm.problems", "kvm-a"), finding("lvm.version", "kvm-b")],
+    "/v1/check/alarms": [
+      finding("virtlvm.space", "kvm-a"),
+      finding("virtlvm.problems", "kvm-a"),
+      finding("lvm.version", "kvm-b"),
+    ],
   });
   await visit(page, "Overview");
   const alarms = section(page, "Alarms");
@@ -172,7 +176,9 @@ test("a disk that is larger than its volume group gets a warning", async () => {
 });
 
 test("an edit of a webhook cannot drop the credentials of its proxy unnoticed", async () => {
-  daemon.respond({ "/v1/notify": [{ name: "chat", type: "webhook", webhook: { url: "https://chat.test", proxy: "http://p:1" } }] });
+  daemon.respond({
+    "/v1/notify": [{ name: "chat", type: "webhook", webhook: { url: "https://chat.test", proxy: "http://p:1" } }],
+  });
   await visit(page, "Notifications");
   for (const proxy of ["http://ann:secret@p:1", "none"]) {
     await button(row(page, "chat"), "Edit").click();

@@ -63,8 +63,8 @@ function NetworkChoice(props: Props) {
   );
 }
 
-function labelOf({ name, guest, target, purpose }: Volume) {
-  if (purpose === "template" || !guest) return name;
+function labelOf({ name, guest, target, purpose, template_name: alias }: Volume) {
+  if (purpose === "template" || !guest) return alias ?? name;
   return `${name} (${target ?? "an unattached disk"} of ${guest})`;
 }
 

@@ -56,6 +56,8 @@ export type AnyAction = Action | DirectAction;
 
 export const sizeHelp = "A number and a binary unit, such as 512M or 20G.";
 
+export const periodHelp = "A number and a unit, such as 30m, 12h or 7d.";
+
 export const checkbox = (name: string, label: string, more?: Partial<Field>): Field => ({
   name,
   label,

@@ -1,8 +1,8 @@
 import type { FoundBackup } from "../api/backups.ts";
 import type { CommandRequest, Policy } from "../api/types.ts";
-import { formatTime, parseInteger } from "../format.ts";
+import { formatPeriod, formatTime, parseInteger, parsePeriod } from "../format.ts";
 import { href } from "../route.ts";
-import { checkbox, edits, ifSet, lines, subject, words, type Action, type Field, type Value } from "./action.ts";
+import { checkbox, edits, ifSet, lines, periodHelp, subject, words, type Action, type Field, type Value } from "./action.ts";
 import { addressesOf, addressFields } from "./addresses.ts";
 
 const compressHelp = "Encrypted disks are not compressed.";
@@ -31,6 +31,14 @@ export const backUp = (...guests: { name: string }[]): Action => ({
         compress: ifSet(value("compress"), Boolean),
       },
     })),
+});
+
+export const backUpAsOperator = (...guests: { name: string }[]): Action => ({
+  verb: "Back up",
+  title: `Back up ${subject(guests)}`,
+  explanation: "A guest's policy decides the directory, and how many backups you can take between two of its own.",
+  delegable: { kind: "backup.create", guests },
+  request: () => guests.map(({ name }) => ({ kind: "backup.create", args: { guest: name } })),
 });
 
 /** `current` is the name of the guest, unless no host that is up defines it. */
@@ -110,6 +118,36 @@ export const testBackup = (backup: FoundBackup, current?: string): Action => ({
   request: () => ({ kind: "backup.test", executor: backup.reader, args: select(backup, current) }),
 });
 
+export const testCopy = (guest: string, remote: string): Action => ({
+  verb: "Test",
+  title: `Test that the off-site copy of ${guest} boots`,
+  explanation: `Its latest backup is downloaded from ${remote} to temporary volumes, and runs without a network.`,
+  request: () => ({ kind: "backup.test", args: { guest, remote } }),
+});
+
+/** Names the guest by its UUID, because another one may have its name by now. `found` are its backups. */
+export function deleteAllBackups(
+  { name, uuid }: { name: string; uuid: string },
+  found: FoundBackup[],
+  remotes: string[],
+): Action {
+  const places = new Map<string, { executor?: string; dir?: string; remote?: string }>([
+    ...found.map(({ dir, reader }) => [`${dir} on ${reader}`, { executor: reader, dir }] as const),
+    ...remotes.map((remote) => [`${remote} (off-site)`, { remote }] as const),
+  ]);
+  const choices = [...places.keys()];
+  return {
+    verb: "Delete all backups",
+    title: `Delete all backups of ${name} in one location`,
+    fields: [{ name: "location", label: "Location", choices, initial: choices[0] }],
+    destroys: { name, warning: "The guest can no longer be restored from there." },
+    request(value) {
+      const { executor, ...place } = places.get(value("location")) ?? {};
+      return { kind: "backup.delete", executor, args: { guest: uuid, all: true, ...place } };
+    },
+  };
+}
+
 export const deleteBackup = (backup: FoundBackup, current?: string): Action => ({
   verb: "Delete backup",
   title: `Delete backup ${backup.id}`,
@@ -156,9 +194,32 @@ function policyFields(policy: Partial<Policy>): Field[] {
     { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
     { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
     ...keep,
+    {
+      name: "keep-deleted",
+      label: "Keep for deleted guests",
+      initial: policy.keep_deleted ? formatPeriod(policy.keep_deleted) : "",
+      optional: true,
+      help: `${periodHelp} By default their backups stay.`,
+    },
     checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: compressHelp }),
     { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
     { name: "test", label: "Boot test", initial: policy.test ?? "never", advanced: true, help: "Likewise." },
+    {
+      name: "test-remote",
+      label: "Off-site boot test",
+      initial: policy.test_remote ?? "never",
+      shownIf: () => Boolean(policy.copy_to),
+      advanced: true,
+      help: "Likewise.",
+    },
+    {
+      name: "operator-backups",
+      label: "Backups by operators",
+      initial: policy.operator_backups?.toString(),
+      optional: true,
+      advanced: true,
+      help: "How many they can take of a guest between two scheduled ones. By default none.",
+    },
     { name: "bandwidth", label: "Bandwidth in MiB/s", initial: policy.bandwidth?.toString(), optional: true, advanced: true },
     { name: "time-zone", label: "Time zone", initial: policy.time_zone, optional: true, advanced: true },
   ];
@@ -183,12 +244,18 @@ const setPolicy = (name: string, value: Value, read: ReturnType<typeof edits>): 
     schedule: read("schedule", String),
     verify: read("verify", String),
     test: read("test", String),
+    test_remote: read("test-remote", (text) => text || undefined),
+    keep_deleted: read("keep-deleted", (text) => ifSet(text, parsePeriod) ?? 0),
+    operator_backups: read("operator-backups", (text) => parseInteger(text || "0", 0)),
     compress: read("compress", Boolean),
     bandwidth: read("bandwidth", (text) => parseInteger(text || "0", 0)),
     time_zone: read("time-zone", (text) => text || undefined),
     ...Object.fromEntries(periods.map((period) => [`keep_${period}`, read(`keep-${period}`, parseKeep)])),
   },
 });
+
+/** Release 0.6.0 refuses these settings, so a new policy has them only if the user enters them. */
+const recent = ["keep-deleted", "operator-backups"];
 
 const exists = (policy: string) => new Error(`${policy} already exists; edit it, or choose another name`);
 
@@ -202,7 +269,7 @@ export const createPolicy = (existing: Policy[], guests?: string[]): Action => (
   request(value) {
     const name = value("name");
     if (existing.some((other) => other.name === name)) throw exists(`policy ${name}`);
-    return setPolicy(name, value, (field, parse) => parse(value(field)));
+    return setPolicy(name, value, (field, parse) => (recent.includes(field) ? ifSet(value(field), parse) : parse(value(field))));
   },
   // The same command edits a policy. Only one that exists has an ID, and the confirmation is bound to that.
   check({ changes }) {

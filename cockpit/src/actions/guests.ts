@@ -1,5 +1,5 @@
 // Actions for existing guests.
-import type { Guest } from "../api/types.ts";
+import { isOff, type CommandRequest, type Guest } from "../api/types.ts";
 import { parseInteger } from "../format.ts";
 import { href } from "../route.ts";
 import { checkbox, edits, ifSet, subject, type Action, type Field } from "./action.ts";
@@ -82,6 +82,12 @@ function companions(guest: Guest, selected: Guest[], to: string) {
   return names.length > 0 ? names : undefined;
 }
 
+/** Only a live migration can choose its destination. */
+const migrateAnywhere = ({ name: guest }: Guest): CommandRequest => ({
+  kind: "guest.migrate",
+  args: { guest, persistent: true, undefine_source: true },
+});
+
 export const migrate = (...guests: Guest[]): Action => ({
   verb: "Migrate",
   title: `Migrate ${subject(guests)}`,
@@ -90,25 +96,26 @@ export const migrate = (...guests: Guest[]): Action => ({
       name: "to-host",
       label: "Destination",
       type: "host",
+      optional: !guests.some(isOff),
       except: guests.every(({ host }) => host === guests[0]?.host) ? guests[0]?.host : undefined,
       help: "The definition moves with the guest.",
     },
   ],
-  request: (value) =>
-    guests
-      .filter(({ host }) => host !== value("to-host"))
-      .map((guest) => ({
-        kind: "guest.move",
-        args: { guest: guest.name, to_host: value("to-host"), with: companions(guest, guests, value("to-host")) },
-      })),
+  request(value) {
+    const to = value("to-host");
+    if (!to) return guests.map(migrateAnywhere);
+    return guests
+      .filter(({ host }) => host !== to)
+      .map((guest) => ({ kind: "guest.move", args: { guest: guest.name, to_host: to, with: companions(guest, guests, to) } }));
+  },
 });
 
 /** Unlike migrate, it leaves the definition where it is, as `virtlvm guest migrate` does. */
 export const migrateLive = (guest: string): Action => ({
   verb: "Migrate",
   title: `Migrate ${guest}`,
-  fields: [{ name: "to", label: "Destination", type: "host" }],
-  request: (value) => ({ kind: "guest.migrate", args: { guest, to: value("to") } }),
+  fields: [{ name: "to", label: "Destination", type: "host", optional: true }],
+  request: (value) => ({ kind: "guest.migrate", args: { guest, to: value("to") || undefined } }),
 });
 
 export const register = ({ name: guest }: Named): Action => ({

@@ -55,7 +55,13 @@ export const createGuest: Action = {
     { name: "source", label: "Source", choices: [image, template, iso, pxe], initial: image },
     { name: "os", label: "Operating system", choices: ["Linux", "Windows"], initial: "Linux" },
     { name: "image", label: "Image file", shownIf: from(image), help: "An absolute path on the connected host." },
-    { name: "template", label: "Template", type: "volume", suits: isTemplate, shownIf: from(template) },
+    {
+      name: "template",
+      label: "Template",
+      type: "volume",
+      suits: (volume) => isTemplate(volume) && !volume.replaced,
+      shownIf: from(template),
+    },
     checkbox("linked", "Linked", { shownIf: from(template), help: "Use the template as a backing image instead of copying it." }),
     { name: "cdrom", label: "ISO file", shownIf: from(iso), help: "An absolute path on the connected host, or a volume." },
     {

@@ -1,7 +1,7 @@
 // Actions for notification targets and silences. They are not commands, so that no journal stores a secret.
 import type { Schemas } from "../api/types.ts";
 import { formatPeriod, parsePeriod } from "../format.ts";
-import { ifSet, lines, type DirectAction, type Field, type Value } from "./action.ts";
+import { ifSet, lines, periodHelp, type DirectAction, type Field, type Value } from "./action.ts";
 
 type Target = Schemas["NotifyTarget"];
 
@@ -11,8 +11,6 @@ const stored = {
 };
 
 const byHost = ({ hosts, missed = [] }: Schemas["Replication"]) => [...hosts.map((host) => ({ host })), ...missed];
-
-const periodHelp = "A number and a unit, such as 30m, 12h or 7d.";
 
 /** Parses lines of the form "Name: value". An error must not quote a line, which may be a secret. */
 export function parseHeaders(text: string): Record<string, string> {

@@ -34,6 +34,7 @@ const actions: Record<string, (first: string, second: string) => Action> = {
   "virtlvm guest resume *": (name) => resume({ name }),
   "virtlvm guest reboot *": (name) => reboot({ name }),
   "virtlvm guest register *": (name) => register({ name }),
+  "virtlvm guest migrate *": (name) => preset(migrateLive(name), {}),
   "virtlvm guest migrate * HOST": migrateLive,
   "virtlvm guest migrate * --to-host *": (name, to) => preset(migrateLive(name), { to }, `Migrate ${name} to ${to}`),
   "virtlvm ha disable *": (name) => disableHA({ name }),

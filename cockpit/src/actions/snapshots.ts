@@ -1,5 +1,6 @@
 import type { Schemas } from "../api/types.ts";
-import { checkbox, ifSet, subject, type Action } from "./action.ts";
+import { parsePeriod } from "../format.ts";
+import { checkbox, ifSet, periodHelp, subject, type Action } from "./action.ts";
 
 /** Several snapshots need a name, by which their guests can be reverted together. */
 export const createSnapshot = (...guests: { name: string }[]): Action => ({
@@ -8,12 +9,13 @@ export const createSnapshot = (...guests: { name: string }[]): Action => ({
   fields: [
     { name: "name", label: "Name", ...(guests.length === 1 && { optional: true, help: "By default, the time in UTC." }) },
     { name: "description", label: "Description", optional: true },
+    { name: "expires", label: "Expires after", optional: true, help: `${periodHelp} By default it stays.` },
   ],
   delegable: { kind: "snapshot.create", guests },
   request: (value) =>
     guests.map(({ name: guest }) => ({
       kind: "snapshot.create",
-      args: { guest, name: value("name"), description: value("description") },
+      args: { guest, name: value("name"), description: value("description"), expires_in: ifSet(value("expires"), parsePeriod) },
     })),
 });
 
@@ -58,4 +60,13 @@ export const deleteSnapshot = (
   destroys: { name, warning: "The guest can no longer be reverted to this snapshot." },
   delegable: delegated ? { kind: "snapshot.delete", guests: [{ name: guest }] } : undefined,
   request: () => ({ kind: "snapshot.delete", args: { guest, name } }),
+});
+
+export const pruneSnapshots = (...guests: { name: string }[]): Action => ({
+  verb: "Delete old snapshots",
+  title: `Delete the old snapshots of ${subject(guests)}`,
+  fields: [{ name: "older-than", label: "Older than", help: periodHelp }],
+  destroys: { name: subject(guests), warning: "A guest can no longer be reverted to those snapshots." },
+  request: (value) =>
+    guests.map(({ name: guest }) => ({ kind: "snapshot.prune", args: { guest, older_than: parsePeriod(value("older-than")) } })),
 });

@@ -24,7 +24,13 @@ export const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.gu
  * Each plan counts the guests of the earlier ones as placed, so that they do not all select one host. The daemon surveys the
  * cluster once for all plans with one `key`.
  */
-export async function planAll(client: Client, requests: CommandRequest[], key: string, signal: AbortSignal, check?: Action["check"]) {
+export async function planAll(
+  client: Client,
+  requests: CommandRequest[],
+  key: string,
+  signal: AbortSignal,
+  check?: Action["check"],
+) {
   const planned: Planned[] = [];
   const refused: Refused[] = [];
   const placed: Schemas["PlannedGuest"][] = [];

@@ -1,7 +1,7 @@
 import type { Volume } from "../api/types.ts";
 import { formatSize, parseSize } from "../format.ts";
 import { href } from "../route.ts";
-import { checkbox, sizeHelp, type Action, type Field, type Value } from "./action.ts";
+import { checkbox, ifSet, sizeHelp, type Action, type Field, type Value } from "./action.ts";
 
 const noZero = checkbox("no-zero", "Skip zeroing", {
   help: "Faster for a raw volume, but its guest can then read data of deleted volumes.",
@@ -20,6 +20,9 @@ export const isMedium = (volume: Volume) => Boolean(volume.tags?.includes("virtl
 
 export const isTemplate = (volume: Volume) => Boolean(volume.template) && !isMedium(volume);
 
+/** The name under which new guests get a template. After a replacement it differs from that of the volume. */
+export const templateNameOf = (volume: Volume) => volume.template_name ?? volume.name;
+
 export const isRecord = (volume: Volume) => Boolean(volume.tags?.some((tag) => tag.startsWith("virtlvm.record=")));
 
 export const createVolume: Action = {
@@ -37,16 +40,34 @@ export const createVolume: Action = {
   }),
 };
 
+const imageFile: Field = { name: "source", label: "File", help: "An absolute path on the connected host." };
+
 export const importVolume: Action = {
   verb: "Import image",
   title: "Copy a disk or ISO image to a new volume",
-  fields: [{ name: "source", label: "File", help: "An absolute path on the connected host." }, ...naming, thin],
+  fields: [imageFile, ...naming, thin, checkbox("template", "Template", { help: "A read-only image for new guests." })],
   request: (value) => ({
     kind: "volume.import",
-    args: { source: value("source"), volume: volumeName(value), thin: Boolean(value("thin")) },
+    args: {
+      source: value("source"),
+      volume: volumeName(value),
+      thin: Boolean(value("thin")),
+      template: ifSet(value("template"), Boolean),
+    },
   }),
   destination: (value) => href("volumes", volumeName(value)),
 };
+
+export const replaceTemplate = (name: string): Action => ({
+  verb: "Replace",
+  title: `Replace the image of template ${name}`,
+  explanation: "New guests get the new image. Existing guests keep theirs.",
+  fields: [imageFile, thin],
+  request: (value) => ({
+    kind: "volume.import",
+    args: { source: value("source"), volume: name, thin: Boolean(value("thin")), template: true, replace: true },
+  }),
+});
 
 export const resize = (volume: string, size?: number): Action => ({
   verb: "Resize",

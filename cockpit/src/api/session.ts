@@ -38,6 +38,7 @@ const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/audit": 3,
   "/v1/backups": 60,
   "/v1/backup/policies": 30,
+  "/v1/backup/space": 60,
   "/v1/backup/status": 30,
   "/v1/cluster/capacity": 30,
   "/v1/ha": 15,

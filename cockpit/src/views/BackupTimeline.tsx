@@ -1,13 +1,13 @@
 import { Button } from "@patternfly/react-core";
 import { useState } from "react";
 import { ActionButtons } from "../actions/ActionButton.tsx";
-import { backUp, deleteBackup, restoreBackup, testBackup, undoRestore, verify } from "../actions/backups.ts";
+import { backUp, deleteAllBackups, deleteBackup, restoreBackup, testBackup, undoRestore, verify } from "../actions/backups.ts";
 import { listOmitted, newestFirst, type FoundBackup } from "../api/backups.ts";
 import { useClient, useLive } from "../api/session.ts";
 import type { Schemas } from "../api/types.ts";
 import { formatAge, formatSize, formatTime } from "../format.ts";
 import { Age } from "../widgets/Age.tsx";
-import { Loaded } from "../widgets/Loaded.tsx";
+import { current as dataOf, Loaded } from "../widgets/Loaded.tsx";
 import { Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
 import { Warning } from "../widgets/Warning.tsx";
@@ -21,7 +21,8 @@ export function DirectoryProblems({ directories = [] }: { directories?: Schemas[
 
 function Entry({ backup, current, browse }: { backup: FoundBackup; current?: string; browse: () => void }) {
   const { created, type, size, retired_size: retired, policy, dir, reader, omitted, verified, test, problem } = backup;
-  const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
+  const manner = backup.operator_policy ? "by an operator" : "manual";
+  const origin = policy ? `policy ${policy} in ${dir}` : `${manner} in ${dir} on ${reader}`;
   return (
     <li className={type}>
       <ActionButtons
@@ -42,6 +43,7 @@ function Entry({ backup, current, browse }: { backup: FoundBackup; current?: str
         {omitted && `, without ${listOmitted(omitted)}`}
         {verified && `, verified ${formatAge(verified)}`}
         {test?.result === "booted" && ", has booted"}
+        {backup.expires && `, expires ${formatAge(backup.expires)}`}
       </div>
       {test?.result === "failed" && <Warning text="It did not boot in its test." />}
       <Warning text={problem} />
@@ -62,11 +64,16 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
   const backups = newestFirst(query.data);
   const { writable } = useClient();
   const [browsed, setBrowsed] = useState<FoundBackup>();
+  const name = current ?? backups[0]?.guest ?? uuid;
+  const remotes = dataOf(useLive("/v1/backup/policies"))?.flatMap((policy) => policy.copy_to ?? []) ?? [];
+  const actions = [
+    ...(current ? [backUp({ name: current }), undoRestore(current)] : []),
+    backups.length + remotes.length > 0 && deleteAllBackups({ name, uuid }, backups, remotes),
+  ];
+  const deleted = backups[0]?.guest_deleted;
   return (
-    <Section
-      title={`Backups of ${current ?? backups[0]?.guest ?? uuid}`}
-      actions={current && <ActionButtons of={[backUp({ name: current }), undoRestore(current)]} />}
-    >
+    <Section title={`Backups of ${name}`} actions={<ActionButtons of={actions} />}>
+      {deleted && <p>The guest was deleted on {formatTime(deleted)}.</p>}
       {writable ? (
         <Loaded query={query} what="the backups">
           {(directories) => (

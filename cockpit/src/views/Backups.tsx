@@ -1,10 +1,11 @@
 import { SearchInput } from "@patternfly/react-core";
 import { useState } from "react";
 import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
-import { createPolicy, deletePolicy, editPolicy, formatKeep, periods, runPolicy } from "../actions/backups.ts";
+import { createPolicy, deletePolicy, editPolicy, formatKeep, periods, runPolicy, testCopy } from "../actions/backups.ts";
 import { latestOf, listOmitted, newestFirst, useLastBackups } from "../api/backups.ts";
 import { useClient, useLive } from "../api/session.ts";
 import type { Policy, Schemas } from "../api/types.ts";
+import { formatPeriod } from "../format.ts";
 import { href } from "../route.ts";
 import { Age } from "../widgets/Age.tsx";
 import { BackupAge } from "../widgets/BackupAge.tsx";
@@ -14,6 +15,8 @@ import { current, Loaded } from "../widgets/Loaded.tsx";
 import { Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
 import { Warning } from "../widgets/Warning.tsx";
+import { BackupProof } from "./BackupProof.tsx";
+import { BackupSpace } from "./BackupSpace.tsx";
 import { DirectoryProblems } from "./BackupTimeline.tsx";
 
 const retentionOf = (policy: Policy) =>
@@ -33,7 +36,8 @@ function Policies({ policies }: { policies: Policy[] }) {
             .join(", ")
             .replace(/^\*$/, "all") + (except ? ` except ${except.join(", ")}` : ""),
         Schedule: (policy) => `${policy.schedule} (${policy.time_zone})`,
-        Keeps: retentionOf,
+        Keeps: (policy) =>
+          retentionOf(policy) + (policy.keep_deleted ? `; ${formatPeriod(policy.keep_deleted)} after a guest's deletion` : ""),
         Directory: (policy) => <span className="message">{policy.dir}</span>,
         "Copy to": (policy) => <span className="message">{policy.copy_to}</span>,
         Actions: (policy) => <ActionButtons inline of={[runPolicy(policy), editPolicy(policy), deletePolicy(policy)]} />,
@@ -61,10 +65,11 @@ function OtherDirectory({ dir = "" }: { dir?: string }) {
 }
 
 /** The state of an off-site copy, and the age of its latest backup. */
-function Copy({ copy }: { copy: Schemas["BackupCopyStatus"] }) {
+function Copy({ guest, copy }: { guest: string; copy: Schemas["BackupCopyStatus"] }) {
   return (
     <>
-      <State state={copy.state} /> {copy.latest && <Age time={copy.latest} />} <Warning text={copy.problem} />
+      <State state={copy.state} /> {copy.latest && <Age time={copy.latest} />}{" "}
+      {copy.latest && <ActionButton inline action={testCopy(guest, copy.remote)} />} <Warning text={copy.problem} />
     </>
   );
 }
@@ -76,10 +81,10 @@ function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
   const lastBackup = useLastBackups(dir);
   const rows = [...status];
   const listed = new Set(status.map(({ uuid }) => uuid));
-  for (const { guest, uuid } of newestFirst(current(directories))) {
+  for (const { guest, uuid, guest_deleted: deleted } of newestFirst(current(directories))) {
     if (!uuid || listed.has(uuid)) continue;
     listed.add(uuid);
-    rows.push({ guest, uuid, state: "guest not found" });
+    rows.push({ guest, uuid, state: deleted ? "guest deleted" : "guest not found" });
   }
   return (
     <>
@@ -100,7 +105,7 @@ function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
             </>
           ),
           "Last backup": (row) => <BackupAge {...lastBackup(row.uuid, row.policy)} />,
-          "Off-site copy": ({ copy }) => copy && <Copy copy={copy} />,
+          "Off-site copy": ({ guest, copy }) => copy && <Copy guest={guest} copy={copy} />,
           "Next run": (row) => row.next_run && <Age time={row.next_run} />,
           Verified: (row) => {
             const time = latestOf(row.last_verified, lastBackup(row.uuid, row.policy).verified);
@@ -137,6 +142,8 @@ export function Backups({ dir }: { dir?: string }) {
           {(all) => <ByGuest status={all} dir={dir} />}
         </Loaded>
       </Section>
+      <BackupProof />
+      <BackupSpace />
     </>
   );
 }

@@ -2,8 +2,9 @@ import { ActionButtons } from "../actions/ActionButton.tsx";
 import { addDisk, attach, detach, insert, insertFile, moveDisks, volumeOf } from "../actions/disks.ts";
 import { resize } from "../actions/volumes.ts";
 import { useLive } from "../api/session.ts";
-import type { Drive, Guest } from "../api/types.ts";
+import type { Drive, Guest, Schemas } from "../api/types.ts";
 import { formatSize } from "../format.ts";
+import { href } from "../route.ts";
 import { Holders } from "../widgets/Holders.tsx";
 import { Link } from "../widgets/Link.tsx";
 import { Rows } from "../widgets/Listing.tsx";
@@ -33,6 +34,14 @@ function Source({ drive }: { drive: Drive }) {
   return <span className="message">{drive.source ?? (drive.device === "cdrom" ? "empty" : "not a volume or file")}</span>;
 }
 
+function Template({ name, volume, replaced }: Schemas["DriveTemplate"]) {
+  return (
+    <div className="subtle">
+      linked to {replaced && "an earlier image of "}template <a href={href("volumes", volume)}>{name}</a>
+    </div>
+  );
+}
+
 export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
   const locks = current(useLive("/v1/locks"));
   return (
@@ -44,8 +53,12 @@ export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
         secondary={["Format"]}
         columns={{
           Drive: ({ target, device }) => <span className="nowrap">{target + (device === "cdrom" ? " (CD)" : "")}</span>,
-          Source: (drive) => <Source drive={drive} />,
-          Format: (drive) => drive.format,
+          Source: (drive) => (
+            <>
+              <Source drive={drive} /> {drive.template && <Template {...drive.template} />}
+            </>
+          ),
+          Format: (drive) => [drive.format, drive.encrypted && "encrypted"].filter(Boolean).join(", "),
           Use: (drive) =>
             drive.used && drive.size ? (
               <Meter name={`Use of ${drive.target}`} used={drive.used} total={drive.size} text={describeUse([drive])} />

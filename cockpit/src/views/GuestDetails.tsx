@@ -21,6 +21,7 @@ import { mainActions, restartOf, Unreachable } from "./Guests.tsx";
 import { GuestLoad } from "./Load.tsx";
 import { History } from "./Log.tsx";
 import { Migrations } from "./Migrations.tsx";
+import { OperatorBackups } from "./OperatorBackups.tsx";
 import { Settings } from "./Settings.tsx";
 import { Snapshots } from "./Snapshots.tsx";
 
@@ -104,7 +105,7 @@ function Details({ guest }: { guest: Guest }) {
       )}
       <Settings guest={guest} />
       <Snapshots guest={guest} />
-      {!isDelegate && <BackupTimeline uuid={guest.uuid} current={guest.name} />}
+      {isDelegate ? <OperatorBackups guest={guest} /> : <BackupTimeline uuid={guest.uuid} current={guest.name} />}
       <History guest={guest.name} uuid={guest.uuid} />
       {!isDelegate && <Migrations guest={guest.name} />}
     </>

@@ -1,12 +1,12 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import type { ReactNode } from "react";
 import { ActionButtons } from "../actions/ActionButton.tsx";
-import { backUp } from "../actions/backups.ts";
+import { backUp, backUpAsOperator } from "../actions/backups.ts";
 import { disableHA, enableHAOfAll, migrate, reboot, resume, shutDown, start } from "../actions/guests.ts";
 import { createGuest, importGuest } from "../actions/newGuests.ts";
 import { editAll } from "../actions/settings.ts";
-import { createSnapshot, revertAll } from "../actions/snapshots.ts";
-import { useIsShown } from "../api/access.ts";
+import { createSnapshot, pruneSnapshots, revertAll } from "../actions/snapshots.ts";
+import { useIsDelegate, useIsShown } from "../api/access.ts";
 import { useLastBackups } from "../api/backups.ts";
 import { useLoad } from "../api/load.ts";
 import { useFacts } from "../api/safety.ts";
@@ -43,15 +43,16 @@ export function mainActions(...guests: Guest[]) {
   ];
 }
 
-function bulkActions(guests: Guest[]) {
+function bulkActions(guests: Guest[], isDelegate: boolean) {
   const running = guests.filter((guest) => guest.state === "running");
   const withHA = guests.filter((guest) => guest.ha);
   return [
     ...mainActions(...guests),
     running.length > 0 && reboot(...running),
-    backUp(...guests),
+    isDelegate ? backUpAsOperator(...guests) : backUp(...guests),
     createSnapshot(...guests),
     revertAll(guests),
+    pruneSnapshots(...guests),
     editAll(guests),
     enableHAOfAll(guests),
     withHA.length > 0 && disableHA(...withHA),
@@ -99,6 +100,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
   const resources = useLive("/v1/cluster/resources");
   const byUUID = new Map(current(resources)?.map((guest) => [guest.uuid, guest]));
   const lastBackup = useLastBackups();
+  const isDelegate = useIsDelegate();
   const isShown = useIsShown();
   const described = (render: (resources: Resources) => ReactNode) => (guest: Guest) => {
     const found = byUUID.get(guest.uuid);
@@ -170,7 +172,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
               tags={(guest) => guest.tags}
               bulk={(guests) => (
                 <div role="group" aria-label="Selected guests">
-                  <ActionButtons of={bulkActions(guests)} />
+                  <ActionButtons of={bulkActions(guests, isDelegate)} />
                 </div>
               )}
               sortable={showsLoad ? loadValues : undefined}

@@ -1,10 +1,11 @@
 import { Flex } from "@patternfly/react-core";
-import { ActionButton } from "../actions/ActionButton.tsx";
-import { createSnapshot, deleteSnapshot, revert, revertRunning } from "../actions/snapshots.ts";
+import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
+import { createSnapshot, deleteSnapshot, pruneSnapshots, revert, revertRunning } from "../actions/snapshots.ts";
 import { useLive } from "../api/session.ts";
 import type { Guest, Schemas } from "../api/types.ts";
 import { forest } from "../forest.ts";
 import { formatTime } from "../format.ts";
+import { Age } from "../widgets/Age.tsx";
 import { Loaded } from "../widgets/Loaded.tsx";
 import { Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
@@ -19,6 +20,11 @@ function Snapshot({ guest, snapshot }: { guest: Guest; snapshot: Schemas["GuestS
         <strong>{snapshot.name}</strong>
         {snapshot.current && <State state="current" />}
         <span className="subtle">{formatTime(snapshot.created)}</span>
+        {snapshot.expires && (
+          <span className="subtle">
+            expires <Age time={snapshot.expires} />
+          </span>
+        )}
         <ActionButton inline action={revertTo(guest.name, snapshot.name)} />
         <ActionButton inline action={deleteSnapshot(guest.name, snapshot)} />
       </Flex>
@@ -30,7 +36,7 @@ function Snapshot({ guest, snapshot }: { guest: Guest; snapshot: Schemas["GuestS
 
 export function Snapshots({ guest }: { guest: Guest }) {
   return (
-    <Section title="Snapshots" actions={<ActionButton action={createSnapshot(guest)} />}>
+    <Section title="Snapshots" actions={<ActionButtons of={[createSnapshot(guest), pruneSnapshots(guest)]} />}>
       <Loaded query={useLive("/v1/snapshots", { guest: guest.name })} what="the snapshots">
         {(all) =>
           all.length === 0 ? (
