@@ -14,8 +14,10 @@ import (
 // catalog lists volumes: those of the cluster, or those of one disk.
 type catalog []api.Volume
 
+// catalog lists the volumes of the cluster. Only a refresh has their images read, which identifies those that virtlvm has not created.
 func (c *cluster) catalog(ctx context.Context) (catalog, error) {
-	return list(ctx, c, &c.survey.volumes, func(h host, ctx context.Context) ([]api.Volume, error) { return h.Volumes(ctx, "") })
+	filter := api.VolumeFilter{Brief: !c.survey.isShared()}
+	return list(ctx, c, &c.survey.volumes, func(h host, ctx context.Context) ([]api.Volume, error) { return h.SelectVolumes(ctx, filter) })
 }
 
 // lvName returns the second part of "VG/LV", or else the argument.
@@ -89,9 +91,12 @@ func (all catalog) current() (api.Volume, error) {
 
 // named returns the disk that a configuration means by "VG/NAME", also after a move or restore.
 func (all catalog) named(name string) (catalog, error) {
+	if image := all.newestImage(name); image.Name != "" {
+		return all.disk(image.Disk.ID), nil
+	}
 	for _, selected := range []func(api.Volume) bool{
 		func(v api.Volume) bool {
-			return isValid(v) && (v.Name == name || v.Disk.Assigned && v.Disk.Label == name)
+			return isValid(v) && !v.Replaced && (v.Name == name || v.Disk.Assigned && v.Disk.Label == name)
 		},
 		func(v api.Volume) bool { return v.Name == name || v.Disk.Label == name },
 		func(v api.Volume) bool { // a release before 0.4.0 has moved it

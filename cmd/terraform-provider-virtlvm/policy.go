@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -16,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/config/parse"
 )
 
 // policy is virtlvm_backup_policy.
@@ -37,6 +39,7 @@ type policy struct {
 	KeepWeekly    types.Int64  `tfsdk:"keep_weekly"`
 	KeepMonthly   types.Int64  `tfsdk:"keep_monthly"`
 	KeepYearly    types.Int64  `tfsdk:"keep_yearly"`
+	KeepDeleted   types.String `tfsdk:"keep_deleted"`
 	Parallel      types.Int64  `tfsdk:"parallel"`
 	Bandwidth     types.Int64  `tfsdk:"bandwidth"`
 	Compress      types.Bool   `tfsdk:"compress"`
@@ -44,6 +47,9 @@ type policy struct {
 	Unencrypted   types.Bool   `tfsdk:"unencrypted"`
 	CopyBandwidth types.Int64  `tfsdk:"copy_bandwidth"`
 	ChainDays     types.Int64  `tfsdk:"chain_days"`
+
+	TestRemote      types.String `tfsdk:"test_remote"`
+	OperatorBackups types.Int64  `tfsdk:"operator_backups"`
 
 	Timeouts timeouts.Value `tfsdk:"timeouts"`
 }
@@ -81,6 +87,16 @@ func (policies) schema() schema.Schema {
 		},
 		"unencrypted":    schema.BoolAttribute{Optional: true, Description: "Allows a new remote that is neither a path nor of type crypt."},
 		"copy_bandwidth": schema.Int64Attribute{Optional: true, Validators: between(1, most), Description: "MiB/s for each upload."},
+		"test_remote": schema.StringAttribute{
+			Optional: true, Validators: checked(checkEvent), Description: "When it boots those in the remote; never by default.",
+		},
+		"operator_backups": schema.Int64Attribute{
+			Optional: true, Validators: between(0, 100), Description: "The backups that operators may take between two scheduled ones.",
+		},
+		"keep_deleted": schema.StringAttribute{
+			Optional: true, Validators: checked(checkAge),
+			Description: "The time for which it keeps its backups of a deleted guest, such as `90d`. By default, they stay.",
+		},
 		"chain_days": schema.Int64Attribute{
 			Optional: true, Validators: between(1, 3650), Description: "The age at which a remote chain ends.",
 		},
@@ -99,6 +115,17 @@ func checkEvent(event string) error {
 	return nil
 }
 
+func checkAge(text string) error {
+	_, err := parse.Age(text)
+	return err
+}
+
+// keepDeleted returns that setting in seconds, or 0 if it has none.
+func (m policy) keepDeleted() int64 {
+	age, _ := parse.Age(m.KeepDeleted.ValueString()) //nolint:errcheck // checkAge has refused anything but a null or unknown value
+	return int64(age / time.Second)
+}
+
 func (m policy) args() api.BackupPolicySetArgs {
 	a := api.BackupPolicySetArgs{
 		Name: m.Name.ValueString(), Dir: m.Dir.ValueString(), Guests: elements[string](m.Guests), Tags: elements[string](m.Tags),
@@ -109,12 +136,34 @@ func (m policy) args() api.BackupPolicySetArgs {
 		Monthly: new(intOf(m.KeepMonthly)), Yearly: new(intOf(m.KeepYearly)), Parallel: new(intOf(m.Parallel)),
 		Bandwidth: new(m.Bandwidth.ValueInt64()), CopyTo: new(m.CopyTo.ValueString()), Compress: m.Compress.ValueBoolPointer(),
 	}
+	a.TestRemote = m.TestRemote.ValueString()
+	if known(m.OperatorBackups) {
+		a.OperatorBackups = new(intOf(m.OperatorBackups))
+	}
 	if m.Guests.IsNull() && m.Tags.IsNull() {
 		a.Guests = []string{"*"}
+	}
+	if !m.KeepDeleted.IsNull() { // release 0.6.0 refuses the argument
+		a.KeepDeleted = new(m.keepDeleted())
 	}
 	if !m.CopyTo.IsNull() {
 		a.Unencrypted = m.Unencrypted.ValueBool()
 		a.CopyBandwidth, a.ChainDays = new(m.CopyBandwidth.ValueInt64()), new(cmp.Or(intOf(m.ChainDays), api.DefaultChainDays))
+	}
+	return a
+}
+
+// argsAfter also resets the settings that are no longer configured. They are sent only then, because release 0.6.0 refuses them.
+func (m policy) argsAfter(prior policy) api.BackupPolicySetArgs {
+	a := m.args()
+	if m.TestRemote.IsNull() && !prior.TestRemote.IsNull() {
+		a.TestRemote = api.Never
+	}
+	if m.OperatorBackups.IsNull() && !prior.OperatorBackups.IsNull() {
+		a.OperatorBackups = new(0)
+	}
+	if !prior.KeepDeleted.IsNull() {
+		a.KeepDeleted = new(m.keepDeleted())
 	}
 	return a
 }
@@ -207,7 +256,7 @@ func (m policy) matches(present policy) bool {
 }
 
 func (k policies) update(ctx context.Context, c *cluster, reached *policy, next policy) error {
-	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.args()); err != nil {
+	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.argsAfter(*reached)); err != nil {
 		return err
 	}
 	p, err := k.find(ctx, c, next.ID)
@@ -249,8 +298,17 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	if len(p.Tags) > 1 && (p.AllTags || !m.AllTags.IsNull()) { // it makes no difference for one tag
 		m.AllTags = types.BoolValue(p.AllTags)
 	}
+	if !m.TestRemote.IsNull() || p.TestRemote != "" {
+		m.TestRemote = types.StringValue(cmp.Or(p.TestRemote, api.Never))
+	}
+	if !m.OperatorBackups.IsNull() || p.OperatorBackups != 0 {
+		m.OperatorBackups = types.Int64Value(int64(p.OperatorBackups))
+	}
 	if !m.Compress.IsNull() {
 		m.Compress = types.BoolValue(p.Compress)
+	}
+	if m.keepDeleted() != p.KeepDeleted { // otherwise the configuration's spelling stays
+		m.KeepDeleted = text(m.KeepDeleted, api.FormatKeepDeleted(p))
 	}
 	count := func(n int) types.Int64 { return types.Int64Value(int64(n)) }
 	m.Name, m.TimeZone = types.StringValue(p.Name), types.StringValue(p.TimeZone)

@@ -52,7 +52,7 @@ func (k base) listAll(ctx context.Context) ([]api.GuestSnapshot, error) {
 		seen[uuid] = true
 		listed, err := k.listRecord(ctx, uuid, v.VG)
 		if err != nil && !errors.Is(err, record.ErrNone) {
-			listed = []api.GuestSnapshot{{Guest: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())}}
+			listed = []api.GuestSnapshot{{Guest: uuid, UUID: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())}}
 		}
 		all = append(all, listed...)
 	}
@@ -84,6 +84,8 @@ func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 	for _, snap := range guest.Snapshots {
 		listed := describe(guest.Tree, snap)
 		listed.Guest = guest.Guest
+		listed.UUID = guest.UUID
+		listed.Expires = guest.expiries.Of(snap)
 		listed.Delegated = guest.isDelegated(&snap)
 		listed.Problem = k.problemOf(ctx, guest.Tree, &snap)
 		all = append(all, listed)
@@ -93,20 +95,22 @@ func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 
 // loadFromAnyHost reads a guest without a lock, even if only other hosts know its name. Without a record, its tree is empty.
 func (k base) loadFromAnyHost(ctx context.Context, name string) (*subject, error) {
-	guest, localErr := k.load(ctx, name)
-	if !inventory.IsGone(localErr) {
-		return guest, localErr
+	_, _, err := k.Local().Find(name)
+	if _, isRegistered := k.Registry.Lookup(name); isRegistered || api.KindOf(err) != api.KindNotFound {
+		return k.load(ctx, name)
 	}
 
-	elsewhere, err := k.Lookup().Resolve(ctx, name)
-	if api.KindOf(err) == api.KindUnknown {
-		return nil, err
-	}
-	if err != nil {
-		return nil, localErr
+	// The hosts are asked first, because a search for the name reads every record.
+	elsewhere, unresolved := k.Lookup().Resolve(ctx, name)
+	if unresolved != nil {
+		guest, err := k.load(ctx, name)
+		if inventory.IsGone(err) && api.KindOf(unresolved) == api.KindUnknown {
+			return nil, unresolved
+		}
+		return guest, err
 	}
 
-	guest, err = k.load(ctx, elsewhere.UUID)
+	guest, err := k.load(ctx, elsewhere.UUID)
 	if inventory.IsGone(err) {
 		return &subject{Tree: chain.New(name, elsewhere.UUID)}, nil
 	}

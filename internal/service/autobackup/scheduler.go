@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/clocks"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
@@ -42,12 +43,19 @@ type Options struct {
 	Commands command.Submitter
 	Lookup   lookup.Lookup
 	Sharing  *Sharing
+	Clock    clocks.Guard
 	// CheckDirectory returns why this host cannot use the directory of a policy.
 	CheckDirectory func(context.Context, api.BackupPolicy) error
 	// Track notes the policies on this host, and fails if they have disappeared with their VG.
 	Track func(context.Context, policy.Document) error
+	// Backups lists all backups of the guest with a UUID, or of all guests, in the directories of all hosts.
+	Backups func(ctx context.Context, uuid string) []api.BackupDirectory
+	// InterruptOperators ends the backup that an operator is taking of a guest.
+	InterruptOperators func(ctx context.Context, guest string)
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
+	// Named lists those with a name or a UUID, or all if that is empty, without their restart status.
+	Named func(ctx context.Context, guest string) (api.ClusterGuests, error)
 }
 
 // Scheduler runs the policies on one host. Only one goroutine may call Run or Pass.
