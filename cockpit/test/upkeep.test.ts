@@ -103,7 +103,7 @@ test("a directory has its space by policy and guest, and one without figures doe
   await near.getByRole("link", { name: "old" }).waitFor();
   assert.match(
     await near.innerText(),
-    /three runs.*10 GiB of 100 GiB.*daily: 80 GiB, and about 4 GiB.*old deleted\s+3\s+20 GiB/s,
+    /three runs.*10 GiB of 100 GiB.*daily: 80 GiB, and about 4 GiB.*old\s+deleted\s+3\s+20 GiB/s,
   );
   assert.match(await page.getByRole("group", { name: "/far" }).innerText(), /not mounted\s+Free\s+unknown\s*$/);
   await inspect(page, "backup-space");
@@ -189,7 +189,7 @@ test("an operator takes and lists the backups of a guest, and names nothing else
   daemon.respond({
     ...guests(guest("db")),
     "/v1/access": { level: "delegate", grants: [], guests: [granted] },
-    "/v1/commands/{id}": command({ finished: inDays(0), result: { backups } }),
+    "/v1/commands/{id}": command({ finished: inDays(0), answer: { backups } }),
   });
   await page.getByRole("link", { name: "Overview" }).waitFor({ state: "detached" });
   await visit(page, "Guests", "db");

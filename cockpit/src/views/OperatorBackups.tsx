@@ -26,7 +26,7 @@ function Listed({ id }: { id: number }) {
             ))}
             <Rows
               what="backups"
-              rows={[...(command.result as Schemas["BackupList"]).backups].reverse()}
+              rows={[...(command.answer as Schemas["BackupList"]).backups].reverse()}
               columns={{
                 Created: (backup) => (backup.created ? formatTime(backup.created) : backup.id),
                 Type: (backup) => <State state={backup.problem ? "unusable" : (backup.type ?? "unknown")} />,
