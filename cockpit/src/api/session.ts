@@ -38,6 +38,7 @@ const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/audit": 3,
   "/v1/backups": 60,
   "/v1/backup/policies": 30,
+  "/v1/backup/space": 60,
   "/v1/backup/status": 30,
   "/v1/cluster/capacity": 30,
   "/v1/ha": 15,
@@ -101,13 +102,13 @@ export function useEveryCommand(ids: number[], condition: (command: Command) => 
   });
 }
 
-/** Checks all hosts. This runs many programs, so it repeats only on request. */
-export function useChecks() {
+/** Checks all hosts. This runs many programs, so it repeats only on request, and when the keys of the raised alarms change. */
+export function useChecks(raised?: string[]) {
   const client = useClient();
   return useQuery({
-    queryKey: ["checks"],
+    queryKey: ["checks", raised],
     queryFn: () => client.get("/v1/check/alarms"),
-    enabled: client.writable,
+    enabled: client.writable && raised !== undefined,
     staleTime: Infinity,
   });
 }

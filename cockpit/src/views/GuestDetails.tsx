@@ -21,6 +21,7 @@ import { mainActions, restartOf, Unreachable } from "./Guests.tsx";
 import { GuestLoad } from "./Load.tsx";
 import { History } from "./Log.tsx";
 import { Migrations } from "./Migrations.tsx";
+import { OperatorBackups } from "./OperatorBackups.tsx";
 import { Settings } from "./Settings.tsx";
 import { Snapshots } from "./Snapshots.tsx";
 
@@ -96,15 +97,15 @@ function Details({ guest }: { guest: Guest }) {
         <DiskCopies drives={resources?.drives} />
         <Summary guest={guest} resources={resources} />
       </Section>
-      <GuestLoad guest={guest} cpus={resources?.cpus} />
+      <GuestLoad guest={guest} />
       {!isDelegate && (
         <Loaded query={query} what="the disks">
           {() => resources && (resources.drives ?? !resources.problem) && <Disks guest={guest} drives={resources.drives ?? []} />}
         </Loaded>
       )}
       <Settings guest={guest} />
-      <Snapshots guest={guest.name} />
-      {!isDelegate && <BackupTimeline uuid={guest.uuid} current={guest.name} />}
+      <Snapshots guest={guest} />
+      {isDelegate ? <OperatorBackups guest={guest} /> : <BackupTimeline uuid={guest.uuid} current={guest.name} />}
       <History guest={guest.name} uuid={guest.uuid} />
       {!isDelegate && <Migrations guest={guest.name} />}
     </>
