@@ -41,7 +41,7 @@ func deleteVM1(s *rig.BackupSim) {
 
 func expireAfter(s *rig.BackupSim, d time.Duration) {
 	s.Offset.Add(int64(d))
-	s.Expire()
+	s.DeleteExpired()
 }
 
 func recordedDeletions(s *rig.BackupSim) map[string]policy.Deletion {
@@ -156,7 +156,7 @@ func TestDoubtKeepsTheBackupsOfAGuest(t *testing.T) {
 				s.Offset.Add(int64(31 * oneDay))
 				c := s.Submit("kvm-a", api.KindBackupDelete, api.BackupDeleteArgs{Guest: cluster.UUID(1), Dir: s.Dir, Expired: true})
 				assert.Contains(t, c.Error, tc.refusal)
-				s.Expire()
+				s.DeleteExpired()
 				assert.Len(t, s.Backups(cluster.UUID(1)), 2)
 			})
 		})
@@ -184,7 +184,7 @@ func TestUnreadableBackupsExpireOnceTheyCanBeRead(t *testing.T) {
 		for path, content := range manifests {
 			require.NoError(t, os.WriteFile(path, content, 0o600))
 		}
-		s.Expire()
+		s.DeleteExpired()
 		assert.Empty(t, s.Backups("vm1"))
 		assert.Empty(t, recordedDeletions(s))
 	})

@@ -131,6 +131,8 @@ func TestPolicyFollowsGuests(t *testing.T) {
 		record := "vg_san/" + model.RecordLV(model.ClusterRecord)
 		assert.Contains(t, s.Submit("kvm-b", api.KindVolumeDelete, api.DeleteArgs{Volume: record}).Error, "backup policies")
 		s.Must(api.KindBackupPolicyDelete, rig.DeleteNightly)
+		assert.True(t, s.Exists(record), "it marks the backup of vm21")
+		s.Must(api.KindBackupDelete, api.BackupDeleteArgs{Guest: cluster.UUID(21), Dir: s.Dir, All: true})
 		assert.False(t, s.Exists(record))
 	})
 }

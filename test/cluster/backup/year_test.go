@@ -164,7 +164,7 @@ func (y *year) work(day int) {
 	}
 	y.After(0)
 	y.After(0) // a test follows the upload
-	y.Expire()
+	y.DeleteExpired()
 }
 
 func dateOf(at time.Time) string { return at.UTC().Format(time.DateOnly) }

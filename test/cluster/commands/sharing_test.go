@@ -67,9 +67,9 @@ func TestDisplayReadsEachFactOnce(t *testing.T) {
 	inShell(t, func(s shell) {
 		for _, line := range []string{"guest show web1", "list"} {
 			ran := s.programsOf(func() { s.typeOnly(line) })
-			for _, program := range []string{"lvs", "lvmlockctl", "dmsetup"} {
-				assert.Equal(s, 1, ran[program], "%s runs %v", line, ran)
-			}
+			assert.Zero(s, ran["lvs"]+ran["vgs"], "%s runs %v", line, ran)
+			assert.LessOrEqual(s, ran["lvmlockctl"], 1, "%s runs %v", line, ran)
+			assert.LessOrEqual(s, ran["dmsetup"], 1, "%s runs %v", line, ran)
 		}
 		require.NoError(s, s.sim.Run("kvm-b", "", "lvcreate", "-y", "-aey", "-L", "4M", "-n", "fresh", "vg_san"))
 		assert.Contains(s, s.ok("volume list"), "vg_san/fresh", "the next display reads again")

@@ -393,7 +393,7 @@ func TestGuestDeleteMarksWhatItCannotRemove(t *testing.T) {
 func TestDeletionIsMarkedIfLVMDiscards(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	require.NoError(t, r.A.SAN.Set("issue_discards", "1"))
+	require.NoError(t, r.A.LVM.Set("issue_discards", "1"))
 	started(r, rig.DeleteVM1)
 	failHost(r, r.A)
 	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "incomplete")

@@ -86,8 +86,8 @@ func (s *BackupSim) After(d time.Duration) {
 	}
 }
 
-// Expire lets the hosts delete what has expired, as far as they have the first turn.
-func (s *BackupSim) Expire() {
+// DeleteExpired lets the hosts delete what has expired, as far as they have the first turn.
+func (s *BackupSim) DeleteExpired() {
 	for _, h := range s.Live() {
 		h.Node().Expirer().Pass(ctx)
 	}

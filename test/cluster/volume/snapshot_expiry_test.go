@@ -60,14 +60,14 @@ func TestSnapshotExpiresOnceOnTheHostThatHasTheGuest(t *testing.T) {
 		s.Must(api.KindGuestMigrate, rig.MigrateArgs)
 
 		s.Offset.Add(int64(6 * api.Day))
-		s.Expire()
+		s.DeleteExpired()
 		assert.Equal(t, []string{"patch", "kept"}, snapshotNames(s))
 		early := s.Submit("kvm-a", api.KindSnapshotDelete, api.SnapshotDeleteArgs{Guest: "vm1", Name: "patch", Expired: true})
 		assert.Contains(t, early.Error, "has not expired")
 
 		s.Offset.Add(int64(2 * api.Day))
-		s.Expire()
-		s.Expire()
+		s.DeleteExpired()
+		s.DeleteExpired()
 		assert.Equal(t, []string{"kept"}, snapshotNames(s))
 		assert.Equal(t, 1, deletionsOf(t, s.B))
 		assert.Zero(t, deletionsOf(t, s.A))
@@ -84,7 +84,7 @@ func TestSnapshotOfAStoppedGuestExpiresOnce(t *testing.T) {
 		s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
 		expiring(s, "patch", week)
 		s.Offset.Add(int64(8 * api.Day))
-		s.Expire()
+		s.DeleteExpired()
 		assert.Empty(t, snapshotNames(s))
 		assert.Equal(t, 1, deletionsOf(t, s.A, s.B))
 	})
@@ -100,18 +100,18 @@ func TestWrongClockExpiresNoSnapshot(t *testing.T) {
 
 		s.Offset.Add(int64(30 * api.Day))
 		s.B.Skew.Set(-30 * api.Day)
-		s.Expire()
+		s.DeleteExpired()
 		assert.Contains(t, s.Submit("kvm-a", api.KindSnapshotPrune, old).Error, "the clocks of kvm-a and kvm-b differ")
 		assert.Equal(t, []string{"patch"}, snapshotNames(s), "the hosts disagree")
 
 		s.B.Skew.Set(0)
 		s.Fail("kvm-b")
-		s.Expire()
+		s.DeleteExpired()
 		assert.Contains(t, s.Must(api.KindSnapshotPrune, old).Outcome, "no second host confirms")
 		assert.Equal(t, []string{"patch"}, snapshotNames(s), "nobody confirms the jump")
 
 		s.RecoverHost(s.B)
-		s.Expire()
+		s.DeleteExpired()
 		assert.Empty(t, snapshotNames(s))
 	})
 }
@@ -138,7 +138,7 @@ func TestExpiryDoesNotPassToALaterSnapshotWithTheName(t *testing.T) {
 		require.NoError(t, s.A.Node().Deps().Engine.ReleaseHolds(t.Context(), owner.Key))
 
 		s.Offset.Add(int64(8 * api.Day))
-		s.Expire()
+		s.DeleteExpired()
 		late := api.SnapshotDeleteArgs{Guest: "vm1", Name: "patch", Created: earlier.Created.Add(-1)}
 		assert.Contains(t, s.Submit("kvm-a", api.KindSnapshotDelete, late).Error, "created at another time")
 		assert.Equal(t, []string{"patch"}, snapshotNames(s))
@@ -202,7 +202,7 @@ func TestExpirySparesWhatUndoingARestoreNeeds(t *testing.T) {
 		expiring(s, "patch", week)
 		s.Restore(api.BackupRestoreArgs{})
 		s.Offset.Add(int64(8 * api.Day))
-		s.Expire()
+		s.DeleteExpired()
 		pruned := s.Must(api.KindSnapshotPrune, api.SnapshotPruneArgs{Guest: "vm1", OlderThan: week})
 		assert.Contains(t, pruned.Outcome, "detached or replaced")
 		byAge := api.SnapshotDeleteArgs{Guest: "vm1", Name: "patch", Created: s.ListedSnapshots(s.A)[0].Created}

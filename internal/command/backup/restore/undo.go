@@ -75,7 +75,8 @@ func (k undoer) stateOfUndo(ctx context.Context, key string, p undoPlan) (undoSt
 		return undoNotBegun, nil, err
 	}
 	if h.Last == nil {
-		return undoEnded, nil, nil
+		_, unseen := k.countSuperseded(ctx, p.Restored) // a host that does not see the VG finds no record either
+		return undoEnded, nil, unseen
 	}
 	intent, err := record.Intents.Read(rec)
 	if err != nil || intent.Command != key {
