@@ -30,6 +30,7 @@ func (s teams) takers() string {
 func (s teams) runNightly() {
 	time.Sleep(2 * time.Second)
 	require.Empty(s, s.sim.Submit("kvm-a", api.KindBackupPolicyRun, api.BackupPolicyRunArgs{Name: "nightly"}).Error)
+	time.Sleep(time.Second) // or else the backup has the very time at which the guest joined the policy
 	scheduler := s.sim.NewScheduler(s.sim.Cluster.Hosts["kvm-b"])
 	for range 4 {
 		scheduler.Pass(ctx)
