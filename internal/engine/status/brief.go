@@ -105,8 +105,8 @@ func (rp *Reporter) BriefVolumes(ctx context.Context, vg, uuid string) ([]api.Vo
 	return views, nil
 }
 
-// DriveVolumes describes the volumes of some drives and the snapshot layers below them, by name. It reads the used sizes of those
-// that are thin, and nothing of any other volume.
+// DriveVolumes describes the volumes of some drives and their backing images, by name. It reads the used sizes of the thin drives
+// and snapshot layers, and nothing of any other volume.
 func (rp *Reporter) DriveVolumes(ctx context.Context, drives []api.GuestDrive) (map[string]api.Volume, error) {
 	ctx = view.Ensure(ctx)
 	all, err := rp.list(ctx, "")
@@ -123,6 +123,10 @@ func (rp *Reporter) DriveVolumes(ctx context.Context, drives []api.GuestDrive) (
 	}
 
 	views := env.Map(all.chainsOf(drives), func(v model.Volume) api.Volume {
+		_, isDrive := writtenAsQcow2[v.Name()]
+		if _, isLayer := v.HasTagOf(model.TagLayer); !isDrive && !isLayer {
+			return viewOf(v, v)
+		}
 		read := readers[v.VG](v.LV)
 		image := v
 		if writtenAsQcow2[v.Name()] || v.Format() == storage.Qcow2 {
@@ -142,7 +146,7 @@ func (rp *Reporter) DriveVolumes(ctx context.Context, drives []api.GuestDrive) (
 	return byName, nil
 }
 
-// chainsOf returns the volumes of some drives, and the snapshot layers below them.
+// chainsOf returns the volumes of some drives, and their backing images.
 func (l listed) chainsOf(drives []api.GuestDrive) (volumes []model.Volume) {
 	isAdded := map[string]bool{}
 	for _, d := range drives {
@@ -150,8 +154,7 @@ func (l listed) chainsOf(drives []api.GuestDrive) (volumes []model.Volume) {
 		for isPart && !isAdded[v.Name()] {
 			isAdded[v.Name()] = true
 			volumes = append(volumes, v)
-			v, _ = l.find(l.byUUID[inventory.BackingOf(v)])
-			_, isPart = v.HasTagOf(model.TagLayer)
+			v, isPart = l.find(l.byUUID[inventory.BackingOf(v)])
 		}
 	}
 	return volumes

@@ -53,7 +53,7 @@ func TestALookFails(t *testing.T) {
 					w := r.MustAsk(r.A, tt.kind, tt.args)
 					for _, vg := range []string{"vg_san", "vg_two"} {
 						cluster.AddFault(t, r.Cluster, san.Fault{
-							Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", Match: vg, Nth: nth, Stderr: fmt.Sprintf(stderr, vg),
+							Kind: san.FaultExit, Host: "kvm-a", Tool: san.ToolListing, Match: vg, Nth: nth, Stderr: fmt.Sprintf(stderr, vg),
 						})
 					}
 					w.Tick = r.CatchUp

@@ -79,7 +79,7 @@ func TestDisplayReadsEachFactOnce(t *testing.T) {
 func TestManyGuestsShareTheirPrograms(t *testing.T) {
 	suite.Ordinary(t)
 	const guests = 12
-	// Without sharing, each guest takes more than ten listings, and an lvremove for each of its volumes.
+	// Without sharing, each guest takes an lvremove for each of its volumes.
 	for line, left := range map[string]int{"guest delete --tag many --yes": 3, "guest unregister --all": 2 + guests} {
 		// How many commands meet depends on the scheduler, so one of several attempts suffices.
 		shared := false
@@ -89,7 +89,7 @@ func TestManyGuestsShareTheirPrograms(t *testing.T) {
 				ran := s.programsOf(func() { s.typeOnly(line) })
 				s.Logf("%s runs %v", line, ran)
 				assert.Len(s, s.sim.Volumes(), left, line)
-				shared = ran["lvs"] < 8*guests && ran["lvremove"] < 2*guests
+				shared = ran["lvs"] < guests && ran["lvremove"] < 2*guests
 			})
 		}
 		assert.True(t, shared, line)

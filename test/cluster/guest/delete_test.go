@@ -609,7 +609,7 @@ func TestGuestDeleteSparesARestoredGuestDespiteAnLVMError(t *testing.T) {
 		cluster.Define(t, h, "vm1", 1, cluster.Disk{Path: "/dev/vg_two/restored"})
 	}
 
-	fault := cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", Match: "vg_two"})
+	fault := cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: san.ToolListing, Match: "vg_two"})
 	assert.Contains(t, w.Tries(1).Reason, "cannot check disk vda")
 	require.NoError(t, r.Cluster.SAN.ClearFaults(fault))
 	assert.Contains(t, w.End().Reason, "has got the volume vg_two/restored")

@@ -143,7 +143,7 @@ func TestRivalsOfEachKindKeepNamesUnique(t *testing.T) {
 					requests := []admin.Request{{Host: "kvm-a", Kind: rival, Args: args[rival]}, newGuestNamed(s, "kvm-b", name, "vg_two")}
 					ended := s.Disturb(requests, admin.Disturbance{Seed: uint64(seed)}).Commands
 					assert.NotEqual(t, ended[0].Error == "", ended[1].Error == "", "%s; %s", ended[0].Error, ended[1].Error)
-					assert.Contains(t, ended[0].Error+ended[1].Error, "another guest named "+name)
+					assert.Regexp(t, "(another guest named |the use of the volume name vg_san/)"+name, ended[0].Error+ended[1].Error)
 				}
 			})
 		})

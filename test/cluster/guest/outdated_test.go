@@ -17,7 +17,7 @@ const lockFailure = "  VG vg_two lock failed: error -221\n"
 
 // failListingsOfVGTwo makes the volumes of vg_two unreadable on all hosts.
 func failListingsOfVGTwo(t *testing.T, c *cluster.Cluster) {
-	cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_two", Stderr: lockFailure})
+	cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolListing, Match: "vg_two", Stderr: lockFailure})
 }
 
 // diskInVGTwoOnA runs vm1 on kvm-a with a second disk in vg_two.
@@ -65,8 +65,7 @@ func TestResolveRefusesACopyWithAnUnreadableVolume(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	supersededDiskOnA(r)
-	// The command lists all VGs at once.
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvs", Stderr: lockFailure})
+	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: san.ToolListing, Stderr: lockFailure})
 
 	_, err := r.SubmitAsCLI(r.A, api.KindGuestResolve, keepOfVM1("kvm-a"))
 	require.ErrorContains(t, err, "error -221")

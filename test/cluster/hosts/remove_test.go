@@ -103,9 +103,10 @@ func TestHostRemoveChecksANewVolumeGroup(t *testing.T) {
 	r.AddDeadHost()
 	args := api.HostRemoveArgs{Host: "kvm-x"}
 	require.NoError(t, r.Cluster.SAN.AddVG(san.VGSpec{Name: "vg_new"}))
-	_, err := r.Cluster.SAN.AddFault(san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "vgs"})
-	require.NoError(t, err)
-	_, err = r.Ask(r.A, api.KindHostRemove, args)
+	for _, tool := range []string{"vgs", san.ToolRead} {
+		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: tool})
+	}
+	_, err := r.Ask(r.A, api.KindHostRemove, args)
 	require.ErrorContains(t, err, "cannot be determined")
 
 	require.NoError(t, r.Cluster.SAN.ClearFaults())

@@ -128,6 +128,11 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Owner, p pl
 	if _, err := k.planDisks(ctx, &now, src.Domain); err != nil {
 		return nil, err
 	}
+	for i := range min(len(p.Disks), len(now.Disks)) {
+		if p.Disks[i].To != now.Disks[i].To {
+			return nil, changed("the use of the volume name " + p.Disks[i].To)
+		}
+	}
 	if !slices.EqualFunc(p.Disks, now.Disks, isSameCopy) {
 		return nil, changed("a disk of guest " + p.Guest)
 	}
