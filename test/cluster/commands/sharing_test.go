@@ -186,5 +186,6 @@ func TestProgramsOfAnIdleHost(t *testing.T) {
 		}
 		s.Logf("%d minutes: %v", minutes, ran)
 		assert.LessOrEqual(s, total, minutes*budget)
+		assert.LessOrEqual(s, ran["lvs"]+ran["vgs"], 1, "each takes the leases of the VGs")
 	})
 }
