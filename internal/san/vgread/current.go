@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/san/lvmtext"
@@ -30,6 +31,8 @@ type text struct {
 	isBound  atomic.Bool // checkBound has passed
 	isFinal  atomic.Bool // checkFinal has passed
 	metadata func() (*Metadata, error)
+	// awaitedUntil is when the wait for its writer ends, or nil if none has begun.
+	awaitedUntil atomic.Pointer[time.Time]
 	// parsed has the volumes of this version once it has been parsed, and until then those of an earlier one.
 	parsed atomic.Pointer[parsedVolumes]
 }

@@ -54,6 +54,9 @@ var ErrUnusual = errors.New("only LVM can read this metadata")
 // ErrBusy is in the chain of an error if a program was changing the VG during all attempts.
 var ErrBusy = errors.New("a change is in progress")
 
+// errStillBusy is ErrBusy for a version whose writer has been awaited in vain. It may hang, or its host may have failed.
+var errStillBusy = fmt.Errorf("%w, and does not end", ErrBusy)
+
 // ReadAt reads from a device, bypassing the page cache. device is the name that LVM reports, such as /dev/sdb.
 type ReadAt func(ctx context.Context, device string, offset, length int64) ([]byte, error)
 
@@ -67,9 +70,9 @@ type Deps struct {
 	Resumed func(context.Context)
 }
 
-// Read waits for a program that changes the VG for about a second.
+// Read waits for a program that changes the VG for busyWait, but only once for each version.
 const (
-	busyAttempts = 25
+	busyWait     = time.Second
 	firstPause   = 5 * time.Millisecond
 	longestPause = 50 * time.Millisecond
 )
@@ -138,9 +141,11 @@ func (r *Reader) Versions(ctx context.Context) (versions map[string]Version, _ e
 // Read returns a version of a VG that was current during the call, and that no program was halfway through changing.
 func (r *Reader) Read(ctx context.Context, vg string) (*Metadata, error) {
 	pause := firstPause
-	for attempt := 1; ; attempt++ {
-		metadata, err := r.readOnce(ctx, vg)
-		if errors.Is(err, ErrBusy) && attempt < busyAttempts {
+	deadline := time.Now().Add(busyWait)
+	for {
+		metadata, err := r.readOnce(ctx, vg, deadline)
+		mayEndSoon := errors.Is(err, ErrBusy) && !errors.Is(err, errStillBusy) && time.Now().Before(deadline)
+		if mayEndSoon {
 			if !wait.Sleep(ctx, pause) {
 				return nil, ctx.Err()
 			}
@@ -157,13 +162,20 @@ func (r *Reader) Read(ctx context.Context, vg string) (*Metadata, error) {
 	}
 }
 
-func (r *Reader) readOnce(ctx context.Context, vg string) (*Metadata, error) {
+func (r *Reader) readOnce(ctx context.Context, vg string, deadline time.Time) (*Metadata, error) {
 	current, err := r.current(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
 	if !current.isFinal.Load() {
-		if err := r.checkFinal(ctx, current); err != nil {
+		err := r.checkFinal(ctx, current)
+		if errors.Is(err, ErrBusy) {
+			current.awaitedUntil.CompareAndSwap(nil, &deadline)
+			if time.Now().After(*current.awaitedUntil.Load()) {
+				return nil, errStillBusy
+			}
+		}
+		if err != nil {
 			return nil, err
 		}
 		current.isFinal.Store(true)

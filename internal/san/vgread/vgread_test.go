@@ -76,7 +76,11 @@ func TestReadWaitsForTheOwnerOfTheLease(t *testing.T) {
 		h.owner = 2
 		assert.NotEmpty(t, h.version("vg"))
 		assert.ErrorIs(t, h.readError("vg"), ErrBusy)
+		began := time.Now()
+		assert.ErrorIs(t, h.readError("vg"), ErrBusy)
+		assert.Zero(t, time.Since(began), "each version is awaited once")
 
+		h.commit(vgText("vg", 1, "ab")+"\n", "a", "b")
 		finish := time.Now().Add(100 * time.Millisecond)
 		h.beforeRead = func(_ string, offset int64) {
 			if offset == leaseAt && h.owner != 0 && time.Now().After(finish) { // between the header and the lease

@@ -481,7 +481,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		r.Jobs["kvm-a"].Gate = func(id string, _ int) { job.Store(id) }
 		r.Cluster.At.Set(func(_ context.Context, d *cluster.Daemon, p cluster.Point) {
 			id, begun := job.Load().(string)
-			if d.Host != r.A || !p.After || !strings.HasPrefix(p.What, "lvs ") || !begun {
+			if d.Host != r.A || !p.After || p.What != cluster.ReadOf(san.PartHeader, "vg_san") || !begun {
 				return
 			}
 			if report, err := r.Jobs["kvm-a"].Status(ctx, id); err != nil || !report.OK() {
