@@ -31,7 +31,7 @@ func (k guestDetach) finish(ctx context.Context, r *detachRun) error {
 	if p.Live { // a running guest has the lock itself
 		outcome := k.detach(ctx, r)
 		if p.Spare && kind.OutcomeOf(outcome) == command.NotDone {
-			tolerate.Warn(ctx, "untag "+p.Volume+", so 'virtlvm guest delete' will keep it", k.untagIfAttached(ctx, r.Owner(), p))
+			tolerate.Warn(ctx, "untag "+p.Volume+", so the deletion of its guest will keep it", k.untagIfAttached(ctx, r.Owner(), p))
 		}
 		return outcome
 	}

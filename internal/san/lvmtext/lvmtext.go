@@ -115,7 +115,8 @@ func (s *scanner) peek() byte {
 	for ; s.at < len(s.text); s.at++ {
 		c := s.text[s.at]
 		inComment = c == '#' || (inComment && c != '\n')
-		if !inComment && c != ' ' && c != '\t' && c != '\r' && c != '\n' {
+		isSpace := c == ' ' || c == '\t' || c == '\r' || c == '\n'
+		if !inComment && !isSpace {
 			return c
 		}
 	}
