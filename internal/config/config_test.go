@@ -179,8 +179,14 @@ func TestParseRefuses(t *testing.T) {
 	}{
 		{"unknown section", "\n[hok]\n", []string{`c.toml:2: unknown section or key "hok"; ` + sections}},
 		{"unknown key at top", `deadline = "1s"`, []string{`c.toml:1: unknown section or key "deadline"; ` + sections}},
-		{"unknown key", "[lvm]\n\ntime_out = \"1s\"", []string{`c.toml:3: unknown key "time_out" in [lvm]; known keys: timeout, lockstart_retry, listing`}},
-		{"key with a newline", "[lvm]\n\"a\\nb\" = 1", []string{`c.toml:2: unknown key "a\nb" in [lvm]; known keys: timeout, lockstart_retry, listing`}},
+		{
+			"unknown key", "[lvm]\n\ntime_out = \"1s\"",
+			[]string{`c.toml:3: unknown key "time_out" in [lvm]; known keys: timeout, lockstart_retry, listing`},
+		},
+		{
+			"key with a newline", "[lvm]\n\"a\\nb\" = 1",
+			[]string{`c.toml:2: unknown key "a\nb" in [lvm]; known keys: timeout, lockstart_retry, listing`},
+		},
 		{"no section", "hook = 60", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
 		{"array of sections", "[[hook]]", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
 		{"duration of the wrong type", "[hook]\ndeadline = true", []string{`c.toml:2: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},

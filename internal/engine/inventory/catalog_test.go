@@ -119,7 +119,7 @@ func TestListingIsCurrentFromEachSource(t *testing.T) {
 		"plain":        {func(*sources) {}, []string{"text"}, nil},
 		"unusual":      {func(s *sources) { s.textErr = vgread.ErrUnusual }, []string{"lvs"}, nil},
 		"busy":         {func(s *sources) { s.textErr = vgread.ErrBusy }, []string{"lvs"}, nil},
-		"forced":       {func(s *sources) { s.Host.Settings.ListWithLVS = true }, []string{"lvs"}, nil},
+		"forced":       {func(s *sources) { s.Settings.ListWithLVS = true }, []string{"lvs"}, nil},
 		"a missing PV": {func(s *sources) { s.noVersion = true }, []string{"lvs"}, []string{"lvs"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -70,7 +70,8 @@ func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, 
 	}
 	v, found := inv.ByName[lv]
 	if !ours && (found || inv.lockType == "none") {
-		return model.Volume{}, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType)
+		return model.Volume{}, api.Errorf(api.KindOutOfScope,
+			"volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType)
 	}
 	if !found {
 		return model.Volume{}, api.Errorf(api.KindNotFound, "volume %s does not exist in volume group %s", lv, vg)
@@ -100,7 +101,8 @@ func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume,
 		return model.Volume{}, false, api.NewError(api.KindLocking, inv.Holder)
 	}
 	if inv.Unlocked {
-		return model.Volume{}, false, api.Errorf(api.KindLocking, "volume group %s could only be read without its lock; its metadata may be out of date", vg)
+		return model.Volume{}, false, api.Errorf(api.KindLocking,
+			"volume group %s could only be read without its lock; its metadata may be out of date", vg)
 	}
 	v, found := inv.ByName[lv]
 	return v, found, nil

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/san/lvmtext"
 )
@@ -108,7 +108,7 @@ func (r *Reader) load(ctx context.Context, wanted *text) (loaded *text, _ error)
 			return err
 		}
 		wanted.outline, wanted.err = parseOutline(wanted.raw)
-		wanted.metadata = sync.OnceValues(wanted.parse)
+		wanted.metadata = lazy.Values(wanted.parse)
 		if last != nil {
 			wanted.parsed.Store(last.parsed.Load())
 		}

@@ -32,7 +32,7 @@ func guarded(read func(device string, offset, length int64) ([]byte, error)) Rea
 	var turns sync.Map // a channel for each device, which is full during a read
 	return func(ctx context.Context, device string, offset, length int64) ([]byte, error) {
 		entry, _ := turns.LoadOrStore(device, make(chan struct{}, 1))
-		turn := entry.(chan struct{}) //nolint:errcheck // the map has no other values
+		turn := entry.(chan struct{})
 		data, err := directio.Await(ctx, ReadTimeout, func(ctx context.Context) ([]byte, error) {
 			select {
 			case turn <- struct{}{}:

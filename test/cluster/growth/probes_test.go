@@ -57,7 +57,7 @@ func (s site) watchOpens(files map[string]string) func() []string {
 	for path, description := range files {
 		watch, err := unix.InotifyAddWatch(fd, path, unix.IN_OPEN)
 		require.NoError(s, err, path)
-		watched[uint32(watch)] = description //nolint:gosec // it is positive
+		watched[uint32(watch)] = description
 	}
 	return func() (opened []string) {
 		event := make([]byte, unix.SizeofInotifyEvent) // that of a file has no name

@@ -129,7 +129,8 @@ func (e *env) withBareDefinitions(n int) (remove func()) {
 	for _, h := range e.hosts {
 		require.NoError(e, h.WriteFile(e.ctx, "/run/speed.xml", []byte(definition)))
 		e.must(h, fmt.Sprintf(`mkdir /run/speed && for i in $(seq %d); do
-sed -e "s/speed-bare/&$i/" -e "s|</name>|&<uuid>$(printf 5beed000-0000-4000-8000-%%012d $i)</uuid>|" /run/speed.xml >/run/speed/speed-bare$i.xml
+uuid=$(printf 5beed000-0000-4000-8000-%%012d $i)
+sed -e "s/speed-bare/&$i/" -e "s|</name>|&<uuid>$uuid</uuid>|" /run/speed.xml >/run/speed/speed-bare$i.xml
 done`, n))
 	}
 	e.must(e.a, onOther+"true >/dev/null 2>&1")

@@ -28,8 +28,8 @@ func (h *hardware) setProcessors() {
 		g.Threads = 1
 	default:
 		all = g.MaxCPUs
-		h.Domain.VCPU.Current = uint(g.CPUs) //nolint:gosec // package appliance has checked both numbers
-		h.Domain.VCPU.Value = uint(all)      //nolint:gosec // as above
+		h.Domain.VCPU.Current = uint(g.CPUs)
+		h.Domain.VCPU.Value = uint(all)
 	}
 	h.Domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: all / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
 }
