@@ -52,8 +52,8 @@ func TestImportKeepsTheLimitsOfProxmox(t *testing.T) {
 	assert.Equal(t, []int{3, 0, 0}, []int{settings.CPUs, settings.MaxCPUs, settings.CPUWeight})
 	assert.Zero(t, settings.DiskLimit)
 	assert.Zero(t, settings.Interfaces[0].Limit)
-	notes := []string{"room for 8 CPUs", "the CPU weight", "limit of interface 1", "only some disks", "mbps of virtio0", "mbps_rd"}
-	for _, want := range notes {
+	wanted := []string{"room for 8 CPUs", "the CPU weight", "limit of interface 1", "only some disks", "mbps of virtio0", "mbps_rd"}
+	for _, want := range wanted {
 		assert.Contains(t, notes, want)
 	}
 }
