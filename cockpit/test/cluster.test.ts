@@ -133,7 +133,7 @@ test("a volume is created, and deleted only after its name was typed", async () 
   await button(page, "Show plan").click();
   await confirm(page, "Create volume");
   await row(page, "vg_san/data").getByText("64 MiB").first().waitFor();
-  await cell("vg_san/mail-vda", "mail").waitFor(); // a guest on the other host
+  await cell("vg_san/mail-vda", "mail").nth(1).waitFor(); // as its owner, and as a guest that runs on the other host
   await inspect(page, "volumes");
 
   await visit(page, "Volumes", "vg_san/data");
