@@ -519,7 +519,12 @@ test("the dead host's alarm is silenced, and the host is removed", async () => {
   await visit(page, "Overview");
   const alarm = section(page, "Alarms").locator(".pf-v6-c-alert", { hasText: "kvm-a is down" });
   await send(alarm, "Silence");
-  await alarm.getByText("Silenced until").waitFor();
+  // A silenced alarm comes last, and a slow machine can raise enough others to fold it away.
+  const silenced = alarm.getByText("Silenced until");
+  const unfold = section(page, "Alarms").getByRole("button", { expanded: false });
+  await silenced.or(unfold).first().waitFor();
+  if (await unfold.isVisible()) await unfold.click();
+  await silenced.waitFor();
   await visit(page, "Hosts");
   await act(row(page, "kvm-a"), "Remove", {}, "kvm-a");
   await cell("kvm-a", "dead").waitFor({ state: "detached" });

@@ -41,6 +41,7 @@ const (
 type probes struct {
 	*env
 	equal, declined int
+	duringFaults    bool // a LUN is missing or outdated in most steps
 }
 
 func (e *env) startProbes() *probes {
@@ -67,7 +68,11 @@ func (p *probes) compare(host string) {
 		return
 	}
 	p.declined++
-	assert.Regexp(p, "^declined: .*(internal volume|not linear|missing|no such file|in progress)", answer, "on %s", host)
+	reasons := "internal volume|not linear|missing|no such file|in progress"
+	if p.duringFaults {
+		reasons += "|ignoring metadata seqno"
+	}
+	assert.Regexp(p, "^declined: .*("+reasons+")", answer, "on %s", host)
 }
 
 func (p *probes) finish() {
@@ -75,6 +80,10 @@ func (p *probes) finish() {
 		p.must(h, "systemctl stop vgprobe")
 	}
 	p.Logf("%d listings equal those of lvs, and %d were left to it", p.equal, p.declined)
+	if p.duringFaults {
+		assert.Positive(p, p.equal, "the reader always declines")
+		return
+	}
 	assert.GreaterOrEqual(p, p.equal, p.declined/2, "the reader declines too often")
 }
 

@@ -48,6 +48,7 @@ func TestSAN(t *testing.T) {
 
 func conformInFaults(s *sanEnv) {
 	probes := s.startProbes()
+	probes.duringFaults = true
 	defer probes.finish()
 	transcript, err := conformance.RunFaults(s.ctx, shell{s.c}, conformance.Options{After: probes.compare})
 	require.NoError(s, err)
