@@ -88,7 +88,7 @@ func (a *administrator) recoverHost() {
 // removeHost retires the failed host, and replaces it with a new one of the same name. If all hosts are up, it usually fails
 // one first, and otherwise expects a refusal.
 func (a *administrator) removeHost() {
-	if a.failed == "" && a.chance(70) {
+	if a.failed == "" && !a.hostile && a.chance(70) { // a hostile day cuts the power itself
 		a.failHost()
 	}
 	host := cmp.Or(a.failed, a.anyHost())

@@ -25,6 +25,9 @@ func (h *Host) Hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResu
 	if h.Cluster.Options.Tamper != nil {
 		h.Cluster.Options.Tamper(h, &call)
 	}
+	if fc.Op == "prepare" {
+		h.Cluster.prepare(h.Name, call.XML)
+	}
 	verdict, told := h.Tell(ctx, call)
 	switch {
 	case told && !verdict.Allow && api.Verdicting(fc.Op) && !call.Bypassed:

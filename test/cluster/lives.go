@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/test/fakevirt"
 )
@@ -17,6 +18,8 @@ type life struct {
 	starts, ends int
 	// unsure counts the starts and migrations that have failed or were cut short. Each may have got as far as the hook.
 	unsure int
+	// preparedOn is the host of a start that has reached the prepare hook, and has no status file yet.
+	preparedOn string
 }
 
 // isUp reports whether a status file is that of a guest that has started or arrived.
@@ -31,6 +34,7 @@ func (c *Cluster) follow(host string, before, after fakevirt.Change) {
 	}
 	l := c.lives[before.UUID]
 	l.name = before.Guest
+	l.preparedOn = ""
 	switch {
 	case before.Async == running.JobStart && isUp(after):
 		l.starts++
@@ -60,8 +64,29 @@ func (c *Cluster) isElsewhere(host, uuid string) bool {
 	return false
 }
 
+// prepare notes that a start has reached the prepare hook.
+func (c *Cluster) prepare(host string, definition []byte) {
+	d, err := domain.Parse(definition)
+	if err != nil {
+		return
+	}
+	c.watch.Lock()
+	defer c.watch.Unlock()
+	l := c.lives[d.UUID]
+	l.name = d.Name
+	l.preparedOn = host
+	c.lives[d.UUID] = l
+}
+
 // cutLives ends the guests of a host that has lost power. The caller holds watch.
 func (c *Cluster) cutLives(host string) {
+	for uuid, l := range c.lives {
+		if l.preparedOn == host { // the other hosts see only its locks, and must assume that it ran
+			l.unsure++
+			l.preparedOn = ""
+			c.lives[uuid] = l
+		}
+	}
 	for _, change := range c.runs[host] {
 		c.follow(host, change, fakevirt.Change{})
 		if change.Async == running.JobOut {

@@ -187,8 +187,15 @@ func TestHostingDrainInterrupted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := rig.NewHostingRig(t, "vm1", "vm2")
 			open := holdMigrations(r)
+			var isHeld atomic.Bool
+			hold := r.Step
+			r.Step = func(s fakevirt.Step) error {
+				isHeld.CompareAndSwap(false, s == fakevirt.StepPerforming)
+				return hold(s)
+			}
 			id := r.On[r.A].Ask(t, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Parallel: 1}).ID
 			awaitPhase(r, id, "0 of 2 guests migrated, migrating vm1")
+			require.Eventually(t, isHeld.Load, 2*time.Minute, 10*time.Millisecond, "until then, the destination needs the source's daemon")
 			assert.Regexp(t, "^refused: ", r.Do(r.A, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"}))
 			tt.disturb(r, id, open)
 			c := r.Await(r.A, id)
