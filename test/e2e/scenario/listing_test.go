@@ -121,7 +121,8 @@ func listingOfLayouts(s *sanEnv) {
 	assert.Equal(s, "vg_new vg_san", s.must(s.b, askProbe+"versions"))
 	after("vgrename -qq vg_new vg_renamed", equal)
 	assert.Equal(s, "vg_renamed vg_san", s.must(s.b, askProbe+"versions"))
-	// No host has its lockspace. With one, vgremove can hang in lvmlockd 2.03.31.
+	// vgrename has begun to start the lockspace. With one, vgremove can hang in lvmlockd 2.03.31.
+	after("vgchange -qq --lockstart vg_renamed && vgchange -qq --lockstop vg_renamed", equal)
 	after("vgchange -qqy --lock-type none --lockopt force vg_renamed && vgremove -qqy vg_renamed", equal)
 	assert.Equal(s, "vg_san", s.must(s.b, askProbe+"versions"))
 	after("pvremove -qq "+second+" && vgextend -qqy --pvmetadatacopies 2 vg_san "+second, equal)
