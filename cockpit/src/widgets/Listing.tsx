@@ -17,7 +17,7 @@ interface Props<Row> {
   sortOf?: (title: string, index: number) => ThProps["sort"];
   /** Leaves out the columns in which no row has anything. */
   omitsEmpty?: boolean;
-  /** Is told when the pointer enters and leaves the rows. */
+  /** Called when the pointer enters or leaves the rows. */
   onPoint?: (isInside: boolean) => void;
 }
 
