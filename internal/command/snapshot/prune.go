@@ -86,7 +86,19 @@ func (k pruning) plan(ctx context.Context, args api.SnapshotPruneArgs) (command.
 
 	// The guest itself is the target of the steps.
 	targets := []command.Target{command.GuestTarget("old snapshots of "+guest.UUID, guest.Guest)}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Notes: plan.merges()}, nil
+}
+
+// merges names the layers that the deletions merge. It names no destination, because an earlier deletion can change that.
+func (p prunePlan) merges() (notes []string) {
+	for _, one := range p.Deletions {
+		for _, step := range p.subject.Deletion(one.Name) {
+			if step.Commits() {
+				notes = append(notes, step.Top.Volume+" is merged into the layer below it")
+			}
+		}
+	}
+	return notes
 }
 
 // deletions selects the snapshots that are older than an age, and warns of those among them that stay.
